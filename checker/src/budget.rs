@@ -9,7 +9,7 @@ use thiserror::Error;
 /// Why a search ended without a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
-pub enum Spent {
+pub enum LimitExceeded {
     /// The time limit passed.
     #[error("the time limit expired")]
     Time,
@@ -34,7 +34,7 @@ pub struct Reached {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undecided {
     /// The limit.
-    pub exceeded: Spent,
+    pub exceeded: LimitExceeded,
     /// The number of objects without a verdict.
     pub objects: usize,
     /// The total number of objects.
@@ -47,7 +47,10 @@ pub struct Undecided {
 impl Undecided {
     /// Summarizes the undecided objects among `of`, each given by its limit, name and progress. Returns `None` if there
     /// are none.
-    pub(crate) fn new(left: Vec<(Spent, Option<String>, Option<Reached>)>, of: usize) -> Option<Self> {
+    pub(crate) fn new(
+        left: Vec<(LimitExceeded, Option<String>, Option<Reached>)>,
+        of: usize,
+    ) -> Option<Self> {
         let (exceeded, objects) = (left.first()?.0, left.len());
         let reached = left
             .into_iter()
@@ -70,7 +73,7 @@ impl fmt::Display for Undecided {
             ..
         } = self;
         match of {
-            _ if *exceeded == Spent::Inconclusive => return write!(f, "{exceeded}"),
+            _ if *exceeded == LimitExceeded::Inconclusive => return write!(f, "{exceeded}"),
             1 => write!(f, "{exceeded} before there was a verdict")?,
             _ => write!(f, "{exceeded} before {objects} of {of} objects were decided")?,
         }
@@ -124,7 +127,7 @@ impl Budget {
     ///
     /// # Errors
     /// The limit that was reached.
-    pub fn spend(&self, bytes: usize) -> Result<(), Spent> {
+    pub fn spend(&self, bytes: usize) -> Result<(), LimitExceeded> {
         self.spend_steps(1, bytes)
     }
 
@@ -132,9 +135,9 @@ impl Budget {
     ///
     /// # Errors
     /// The limit that was reached.
-    pub fn spend_steps(&self, steps: usize, bytes: usize) -> Result<(), Spent> {
+    pub fn spend_steps(&self, steps: usize, bytes: usize) -> Result<(), LimitExceeded> {
         if bytes > self.memory_bytes {
-            return Err(Spent::Memory);
+            return Err(LimitExceeded::Memory);
         }
         let steps = self.steps.get().saturating_add(steps);
         self.steps.set(steps % STEPS_PER_CLOCK_READ);
@@ -145,9 +148,9 @@ impl Budget {
     }
 
     /// Reads the clock, and fails if the deadline has passed.
-    pub(crate) fn check_deadline(&self) -> Result<(), Spent> {
+    pub(crate) fn check_deadline(&self) -> Result<(), LimitExceeded> {
         match self.deadline {
-            Some(deadline) if Instant::now() >= deadline => Err(Spent::Time),
+            Some(deadline) if Instant::now() >= deadline => Err(LimitExceeded::Time),
             _ => Ok(()),
         }
     }
@@ -182,39 +185,42 @@ impl Budget {
 mod tests {
     use std::time::{Duration, Instant};
 
-    use super::{Budget, Reached, Spent, Undecided};
+    use super::{Budget, LimitExceeded, Reached, Undecided};
 
     #[test]
     fn sub_budgets_expire_no_later_than_their_parent() {
         let parent = Budget::new(Some(Instant::now()), 10);
         for part in [parent.within(Duration::from_secs(60)), parent.share(1, 2)] {
-            assert_eq!(part.check_deadline(), Err(Spent::Time));
-            assert_eq!(part.of_bytes(20).spend(11), Err(Spent::Memory));
+            assert_eq!(part.check_deadline(), Err(LimitExceeded::Time));
+            assert_eq!(part.of_bytes(20).spend(11), Err(LimitExceeded::Memory));
         }
         let endless = Budget::new(None, 10);
         assert_eq!(endless.share(1, 2).check_deadline(), Ok(()));
-        assert_eq!(endless.within(Duration::ZERO).check_deadline(), Err(Spent::Time));
-        assert_eq!(endless.of_bytes(5).spend(6), Err(Spent::Memory));
+        assert_eq!(
+            endless.within(Duration::ZERO).check_deadline(),
+            Err(LimitExceeded::Time)
+        );
+        assert_eq!(endless.of_bytes(5).spend(6), Err(LimitExceeded::Memory));
     }
 
     #[test]
     fn undecided_objects_are_described() {
         let reached = |ops, of| Some(Reached { ops, of });
         let message = |left, of| Undecided::new(left, of).unwrap().to_string();
-        let one = vec![(Spent::Time, Some("7".to_owned()), reached(812, 1_000))];
+        let one = vec![(LimitExceeded::Time, Some("7".to_owned()), reached(812, 1_000))];
         assert_eq!(
             message(one.clone(), 1),
             "the time limit expired before there was a verdict; by then 812 of 1000 completed ops were \
              explained (81 %)"
         );
-        let other = (Spent::Time, Some("8".to_owned()), reached(0, 100));
+        let other = (LimitExceeded::Time, Some("8".to_owned()), reached(0, 100));
         assert_eq!(
             message([one, vec![other]].concat(), 12),
             "the time limit expired before 2 of 12 objects were decided; by then 812 of 1000 completed ops \
              on 7 were explained (81 %)"
         );
         assert_eq!(
-            message(vec![(Spent::Memory, None, None)], 2),
+            message(vec![(LimitExceeded::Memory, None, None)], 2),
             "the memory limit was reached before 1 of 2 objects were decided"
         );
         assert_eq!(Undecided::new(Vec::new(), 2), None);
@@ -224,6 +230,6 @@ mod tests {
     fn a_long_step_triggers_an_earlier_clock_read() {
         let past = Budget::new(Some(Instant::now()), 10);
         assert_eq!(past.spend_steps(7, 0), Ok(()));
-        assert_eq!(past.spend_steps(1 << 20, 0), Err(Spent::Time));
+        assert_eq!(past.spend_steps(1 << 20, 0), Err(LimitExceeded::Time));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-pub use crate::budget::{Budget, Reached, Spent, Undecided};
+pub use crate::budget::{Budget, LimitExceeded, Reached, Undecided};
 use rayon::prelude::*;
 
 use crate::counterexample::{Counterexample, explain, refuted_by};
@@ -89,7 +89,7 @@ impl Verdict {
 pub enum UnknownReason {
     /// A limit was reached.
     #[error("{0}")]
-    Spent(Undecided),
+    LimitExceeded(Undecided),
     /// The history lacks information that the model needs.
     #[error("{ops} ops do not report {what}, which is required to check this model; the first is op {first}")]
     NotReported {
@@ -141,7 +141,7 @@ pub struct KeyReport {
     /// The algorithm that decided.
     pub algorithm: Algorithm,
     /// Whether the key is linearizable, or the limit that was reached.
-    pub linearizable: Result<bool, Spent>,
+    pub linearizable: Result<bool, LimitExceeded>,
     /// The search's progress, if it reached a limit.
     pub reached: Option<Reached>,
 }
@@ -224,7 +224,7 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
     let open = |key| Decided {
         key,
         algorithm: Algorithm::Frontier,
-        decision: Decision::Unknown(Spent::Inconclusive),
+        decision: Decision::Unknown(LimitExceeded::Inconclusive),
         reached: None,
     };
     // No search begins until every key had the checks that need none.
@@ -242,7 +242,7 @@ fn decide_all(history: &History, options: &Options, deadline: Option<Instant>) -
         deadline = deadline.map(|deadline| deadline.min(Instant::now() + REFUTED_SEARCH_TIME));
     }
     let mut decided = each(decided, &|mut found| {
-        if found.decision.linearizable() == Err(Spent::Inconclusive) {
+        if found.decision.linearizable() == Err(LimitExceeded::Inconclusive) {
             let budget = Budget::new(deadline, memory_bytes);
             found.decision = by_search(&found.key, &budget);
             found.reached = budget.reached();
@@ -294,11 +294,11 @@ pub(crate) enum Decision {
     Witnesses(Vec<Witness>),
     /// Not linearizable: no configuration survives the return of this op.
     Culprit(u32),
-    Unknown(Spent),
+    Unknown(LimitExceeded),
 }
 
 impl Decision {
-    fn linearizable(&self) -> Result<bool, Spent> {
+    fn linearizable(&self) -> Result<bool, LimitExceeded> {
         match self {
             Self::Linearizable => Ok(true),
             Self::Witnesses(_) | Self::Culprit(_) => Ok(false),
@@ -400,7 +400,7 @@ fn verdict(history: &History, decided: &[Decided], options: &Options, deadline: 
     }
     match undecided(&reports(decided)) {
         None => Verdict::Valid,
-        Some(undecided) => Verdict::Unknown(UnknownReason::Spent(undecided)),
+        Some(undecided) => Verdict::Unknown(UnknownReason::LimitExceeded(undecided)),
     }
 }
 

@@ -5,7 +5,7 @@
 //! every op that precedes the culprit, and any others that could be ordered before it. Porcupine's visualizer shows the
 //! same orders. They do not affect the verdict, which comes from [`crate::linearizable`] and [`crate::model`].
 
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{Action, History, Outcome, Value};
 use crate::linearizable::Options;
@@ -32,7 +32,7 @@ pub enum OrdersEnd {
     /// No order extends past the return of this op.
     Stuck(u32),
     /// A limit was reached.
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
 }
 
 /// An order of ops.
@@ -68,7 +68,7 @@ pub fn register_orders(history: &History, options: &Options) -> Vec<ObjectOrders
                 let orders = stuck.longest.into_iter().map(|(_, tags)| order(tags));
                 (OrdersEnd::Stuck(position(stuck.culprit)), orders.collect())
             }
-            Err(exceeded) => (OrdersEnd::Spent(exceeded), Vec::new()),
+            Err(exceeded) => (OrdersEnd::LimitExceeded(exceeded), Vec::new()),
         };
         ObjectOrders {
             object: Some(key.key.to_string()),
@@ -161,7 +161,7 @@ mod tests {
                         assert!(found.orders.iter().all(|order| !order.order.contains(&culprit)));
                         stuck += 1;
                     }
-                    OrdersEnd::Spent(exceeded) => panic!("{exceeded}"),
+                    OrdersEnd::LimitExceeded(exceeded) => panic!("{exceeded}"),
                 }
             }
         }

@@ -7,11 +7,11 @@
 use rustc_hash::FxHashSet;
 use smallvec::SmallVec;
 
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
 /// Whether there is a linearization.
-pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Spent> {
+pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, LimitExceeded> {
     let words = key.ops.len().div_ceil(64);
     let mut done = vec![0_u64; words];
     let mut visited: FxHashSet<(u32, SmallVec<[u64; 1]>)> = FxHashSet::default();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
-use splitbrain_checker::linearizable::{Options, Spent, Undecided};
+use splitbrain_checker::linearizable::{LimitExceeded, Options, Undecided};
 use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
 
 const OPS: i64 = 4_000;
@@ -92,7 +92,7 @@ fn checks_without_a_search_respect_the_limits() {
             matches!(
                 found,
                 CallVerdict::Unknown(Undecided {
-                    exceeded: Spent::Time,
+                    exceeded: LimitExceeded::Time,
                     ..
                 })
             ),
@@ -105,7 +105,7 @@ fn checks_without_a_search_respect_the_limits() {
                 matches!(
                     found,
                     CallVerdict::Unknown(Undecided {
-                        exceeded: Spent::Memory,
+                        exceeded: LimitExceeded::Memory,
                         ..
                     })
                 ),

@@ -76,8 +76,8 @@ pub mod nemesis {
     }
 
     /// What a fault can require of the host.
-    pub mod facility {
-        pub use splitbrain_nemesis::facility::Facility;
+    pub mod host_feature {
+        pub use splitbrain_nemesis::host_feature::HostFeature;
     }
 
     /// The network between the nodes.
@@ -92,7 +92,7 @@ pub mod nemesis {
 
     /// The processes of the nodes.
     pub mod process {
-        pub use splitbrain_nemesis::process::{Death, Killed, NodeState, Nodes, ProcessError};
+        pub use splitbrain_nemesis::process::{Killed, NodeState, Nodes, ProcessError, UnexpectedExit};
     }
 
     /// Faults in schedules.

@@ -187,7 +187,7 @@ pub(crate) fn refusing() -> Outcome {
         cluster.processes.start(LEADER)?;
         heal(&cluster, fault.as_mut())?;
         ensure!(
-            cluster.processes.deaths()?.is_empty(),
+            cluster.processes.unexpected_exits()?.is_empty(),
             "{variant}: it is dead still"
         );
         log(&cluster, LEADER, "append 10")?;
@@ -202,7 +202,7 @@ pub(crate) fn refusing() -> Outcome {
         );
         fault.stop(arena)?;
         ensure!(
-            cluster.processes.deaths()?.len() == 1,
+            cluster.processes.unexpected_exits()?.len() == 1,
             "{variant}: a panic was forgotten"
         );
         cluster.processes.start(LEADER)?;
@@ -290,7 +290,11 @@ pub(crate) fn corrupt_file() -> Outcome {
             seed: 3,
         });
         strike_leader(&cluster, fault.as_mut())?;
-        let death = cluster.processes.deaths()?.pop().ok_or("it did not notice")?;
+        let death = cluster
+            .processes
+            .unexpected_exits()?
+            .pop()
+            .ok_or("it did not notice")?;
         ensure!(death.to_string().contains("the log is corrupt"), "{death}");
         heal(&cluster, fault.as_mut())?;
         ensure!(

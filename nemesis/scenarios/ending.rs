@@ -72,7 +72,7 @@ pub(crate) fn terminate() -> Outcome {
         }
     }
     ensure!(
-        cluster.processes.deaths()?.is_empty(),
+        cluster.processes.unexpected_exits()?.is_empty(),
         "an asked-for end is a death"
     );
     Ok(())
@@ -257,6 +257,9 @@ pub(crate) fn memory() -> Outcome {
         "a death of its own is taken for want of memory: {evidence:?}"
     );
     fault.stop(arena)?;
-    ensure!(cluster.processes.deaths()?.len() == 1, "a death was forgotten");
+    ensure!(
+        cluster.processes.unexpected_exits()?.len() == 1,
+        "a death was forgotten"
+    );
     Ok(())
 }

@@ -12,7 +12,7 @@ use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::network::{Channel, Endpoint, Network};
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{
-    ClockControl, ClockOrder, ClockReading, Killed, Memory, NodeProcesses, NodeState, Nodes, ProcessError,
+    ClockCommand, ClockControl, ClockReading, Killed, Memory, NodeProcesses, NodeState, Nodes, ProcessError,
     ThreadStates, Throttle,
 };
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, LossVariant, ScheduledFault};
@@ -116,10 +116,10 @@ pub(crate) fn process() -> Outcome {
 
     crate::node::ask(cluster.network.address(node), "die 101");
     let deadline = Instant::now() + std::time::Duration::from_secs(5);
-    while nodes.deaths()?.is_empty() {
+    while nodes.unexpected_exits()?.is_empty() {
         ensure!(Instant::now() < deadline, "the death was not noticed");
     }
-    let death = nodes.deaths()?.remove(0).to_string();
+    let death = nodes.unexpected_exits()?.remove(0).to_string();
     let expected = "n1 exited with status 101; its last log lines: listening | told to die with 101";
     ensure!(death == expected, "{death}");
     ensure!(
@@ -357,7 +357,7 @@ pub(crate) fn pause() -> Outcome {
 
 fn read_clock(cluster: &Cluster, node: Node) -> Result<ClockReading, Box<dyn std::error::Error>> {
     let control = cluster.processes.clock(node).ok_or("no clock")?;
-    Ok(control.order(ClockOrder::Show, std::time::Duration::from_secs(1))?)
+    Ok(control.execute(ClockCommand::Show, std::time::Duration::from_secs(1))?)
 }
 
 /// The clock of a struck node differs from the harness's by what it should, and runs on with it afterwards, also
@@ -386,7 +386,7 @@ pub(crate) fn clock() -> Outcome {
                 _ => (0.0, 200.0),
             };
             ensure!(
-                gained.least_us <= high * 1e3 && gained.most_us >= low * 1e3,
+                gained.min_us <= high * 1e3 && gained.max_us >= low * 1e3,
                 "{variant}: {gained:?}"
             );
             if paused {
@@ -406,10 +406,10 @@ pub(crate) fn clock() -> Outcome {
             std::thread::sleep(std::time::Duration::from_millis(300));
             let since = read_clock(&cluster, node)?.gained_since(&right);
             ensure!(
-                since.least_us < 1.0 && since.most_us > -1.0,
+                since.min_us < 1.0 && since.max_us > -1.0,
                 "{variant}: not healed, {since:?}"
             );
-            let (least_ms, most_ms) = (gained.least_us / 1e3, gained.most_us / 1e3);
+            let (least_ms, most_ms) = (gained.min_us / 1e3, gained.max_us / 1e3);
             println!("{variant}: gained {least_ms:.1} to {most_ms:.1} ms, healed");
         }
     }

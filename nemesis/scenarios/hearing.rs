@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use splitbrain_nemesis::firewall::{Firewall, FirewallAction};
-use splitbrain_nemesis::network::ear::{Ear, Segment, Sign};
+use splitbrain_nemesis::network::capture::{ConnectionEvent, PacketCapture, Segment};
 use splitbrain_nemesis::node::Node;
 
 use crate::cluster::Cluster;
@@ -15,7 +15,7 @@ pub(crate) fn hear() -> Outcome {
     let (asker, asked, cut_off) = (Node(1), Node(2), Node(3));
     let network = &cluster.network;
     let start = Instant::now();
-    let ear = Ear::open(move || start.elapsed().as_nanos() as u64)?;
+    let ear = PacketCapture::open(move || start.elapsed().as_nanos() as u64)?;
     let reach = |node: Node| {
         ask(
             network.address(asker),
@@ -34,13 +34,13 @@ pub(crate) fn hear() -> Outcome {
 
     let (before, after): (Vec<Segment>, Vec<Segment>) =
         heard.segments.iter().partition(|segment| segment.at_ns < cut_ns);
-    let told = |segment: &Segment| (segment.from, segment.to, segment.sign, segment.bytes);
+    let told = |segment: &Segment| (segment.from, segment.to, segment.event, segment.bytes);
     let said: Vec<_> = before.iter().take(3).map(told).collect();
     ensure!(
         said == [
-            (asker, asked, Sign::Connect, 0),
-            (asked, asker, Sign::Accept, 0),
-            (asker, asked, Sign::None, "ping\n".len() as u16),
+            (asker, asked, ConnectionEvent::Connect, 0),
+            (asked, asker, ConnectionEvent::Accept, 0),
+            (asker, asked, ConnectionEvent::None, "ping\n".len() as u16),
         ],
         "heard {before:?}"
     );
@@ -63,7 +63,7 @@ pub(crate) fn hear() -> Outcome {
     ensure!(
         after
             .iter()
-            .any(|segment| told(segment) == (asker, cut_off, Sign::Connect, 0))
+            .any(|segment| told(segment) == (asker, cut_off, ConnectionEvent::Connect, 0))
             && after.iter().all(|segment| segment.from != cut_off),
         "heard {after:?}"
     );

@@ -167,7 +167,7 @@ pub enum FirewallError {
 impl FirewallError {
     /// A one-line fix, if there is one.
     #[must_use]
-    pub fn mend(&self) -> Option<&'static str> {
+    pub fn fix(&self) -> Option<&'static str> {
         match self {
             Self::Missing("tc") => Some("sudo apt-get install iproute2"),
             Self::Missing(_) => Some("sudo apt-get install iptables"),
@@ -497,6 +497,6 @@ mod tests {
             error,
             FirewallError::Missing("no-such-tool-of-splitbrain")
         ));
-        assert_eq!(error.mend(), Some("sudo apt-get install iptables"));
+        assert_eq!(error.fix(), Some("sudo apt-get install iptables"));
     }
 }

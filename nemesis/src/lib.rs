@@ -12,7 +12,7 @@
 //! | [`process`] | Starting, killing, pausing and resuming nodes, and detecting crashes |
 //! | [`disk`] | A file system that can lose unsynced data, fill up and fail |
 //! | [`data`] | Data directories whose files may be corrupted |
-//! | [`facility`] | The host features that faults need in addition to a sandbox |
+//! | [`host_feature`] | The host features that faults need in addition to a sandbox |
 //! | [`firewall`] | Dropping and counting packets in a namespace |
 //! | [`impair`] | Delaying, reordering, duplicating and corrupting packets |
 //! | [`groups`] | The tiers and shards of a cluster |
@@ -52,11 +52,11 @@ pub mod conductor;
 pub mod data;
 pub mod disk;
 pub mod events;
-pub mod facility;
 pub mod faults;
 pub mod firewall;
 pub mod groups;
 pub mod grudge;
+pub mod host_feature;
 pub mod impair;
 pub mod membership;
 mod netlink;

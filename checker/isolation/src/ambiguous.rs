@@ -11,7 +11,7 @@ use crate::anomaly::{Anomaly, AnomalyKind};
 use crate::level::{Isolation, Level};
 use crate::limits::Limits;
 use crate::observed::{INITIAL, Observed};
-use crate::report::{Report, Standing};
+use crate::report::{LevelVerdict, Report};
 use crate::txns::Txns;
 
 /// All choices are tried if their number times that of the transactions is at most this.
@@ -25,7 +25,7 @@ pub(crate) fn resolve(
     limits: &Limits,
     check: &dyn Fn(&Observed, &[Level]) -> Report,
 ) {
-    let mut open = report.levels_with(Standing::Undecided);
+    let mut open = report.levels_with(LevelVerdict::Undecided);
     open.retain(|level| level.isolation != Isolation::ReadUncommitted);
     if !is_plain(txns) || open.is_empty() || observed.ambiguous.is_empty() {
         return;
@@ -60,9 +60,9 @@ pub(crate) fn resolve(
             };
             violated = open.iter().filter_map(of).collect();
         }
-        violated.retain(|(level, _)| found.standing(*level) == Some(Standing::Broken));
-        for level in found.levels_with(Standing::Held) {
-            decide(report, level, Standing::Held);
+        violated.retain(|(level, _)| found.verdict(*level) == Some(LevelVerdict::Violated));
+        for level in found.levels_with(LevelVerdict::Held) {
+            decide(report, level, LevelVerdict::Held);
             open.retain(|other| *other != level);
         }
         if open.is_empty() || !is_complete || limits.check(0).is_err() {
@@ -76,7 +76,7 @@ pub(crate) fn resolve(
     }
     let weakest = Level::weakest(&violated.iter().map(|(level, _)| *level).collect::<Vec<_>>());
     for (level, example) in violated {
-        decide(report, level, Standing::Broken);
+        decide(report, level, LevelVerdict::Violated);
         if weakest.contains(&level) {
             let steps = example.steps.join("; ");
             let sentence = format!(
@@ -120,12 +120,12 @@ fn is_plain(txns: &Txns<'_>) -> bool {
         && txns.versions.of_reads.is_empty()
 }
 
-fn decide(report: &mut Report, level: Level, standing: Standing) {
+fn decide(report: &mut Report, level: Level, verdict: LevelVerdict) {
     report
         .levels
         .iter_mut()
         .filter(|(other, _)| *other == level)
-        .for_each(|(_, known)| *known = standing);
+        .for_each(|(_, known)| *known = verdict);
 }
 
 /// For each read, the writes that it may have seen, likeliest first, and whether the lists are complete. `None` if a

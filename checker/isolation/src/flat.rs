@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use rustc_hash::FxHashSet;
 use splitbrain_checker::call::Datum;
-use splitbrain_checker::codec::{Deed, MicroOp, Transactions};
+use splitbrain_checker::codec::{MicroOp, MicroOpKind, Transactions};
 use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::Anomalies;
@@ -37,8 +37,8 @@ pub(crate) fn groups(txns: &Transactions) -> usize {
     for (txn, interval) in (0..).zip(txns.intervals()) {
         let mut first = None;
         for op in txns.micro_ops(txn) {
-            let has_run = match op.deed {
-                Deed::Write | Deed::Append => interval.outcome != Outcome::Fail,
+            let has_run = match op.kind {
+                MicroOpKind::Write | MicroOpKind::Append => interval.outcome != Outcome::Fail,
                 _ => interval.outcome == Outcome::Ok,
             };
             if has_run {
@@ -66,21 +66,21 @@ impl<'t> Flat<'t> {
         let mut kinds = vec![None; keys];
         for txn in 0..txns.len() as u32 {
             let is_ok = flat.outcomes[txn as usize] == Outcome::Ok;
-            for MicroOp { value, key, deed } in txns.micro_ops(txn).iter().copied() {
-                let is_list = match deed {
-                    Deed::Append | Deed::ReadList => true,
-                    Deed::Write | Deed::Read => false,
-                    Deed::ReadNil => kinds[key as usize].unwrap_or_default(),
+            for MicroOp { value, key, kind } in txns.micro_ops(txn).iter().copied() {
+                let is_list = match kind {
+                    MicroOpKind::Append | MicroOpKind::ReadList => true,
+                    MicroOpKind::Write | MicroOpKind::Read => false,
+                    MicroOpKind::ReadNil => kinds[key as usize].unwrap_or_default(),
                 };
-                let is_nil = deed == Deed::ReadNil;
+                let is_nil = kind == MicroOpKind::ReadNil;
                 if !is_nil && (*kinds[key as usize].get_or_insert(is_list) != is_list || value == NIL) {
                     return None;
                 }
-                match deed {
-                    Deed::Write | Deed::Append => flat.steps.write(txn, key, value),
+                match kind {
+                    MicroOpKind::Write | MicroOpKind::Append => flat.steps.write(txn, key, value),
                     _ if !is_ok => {}
-                    Deed::ReadNil => flat.steps.read(txn, key, NIL),
-                    Deed::Read | Deed::ReadList => flat.steps.read(txn, key, value),
+                    MicroOpKind::ReadNil => flat.steps.read(txn, key, NIL),
+                    MicroOpKind::Read | MicroOpKind::ReadList => flat.steps.read(txn, key, value),
                 }
             }
             flat.steps.end();
@@ -251,7 +251,7 @@ impl Flat<'_> {
 }
 
 fn writes(op: &MicroOp) -> bool {
-    matches!(op.deed, Deed::Write | Deed::Append)
+    matches!(op.kind, MicroOpKind::Write | MicroOpKind::Append)
 }
 
 impl TxnDetails for Flat<'_> {

@@ -18,7 +18,7 @@
 //! let report = check_levels(&calls, &Options::default())?;
 //! let names = |levels: Vec<_>| levels.iter().map(ToString::to_string).collect::<Vec<String>>();
 //! assert_eq!(names(report.strongest_held()), ["strong-snapshot-isolation"]);
-//! assert_eq!(names(report.weakest_broken()), ["repeatable-read"]);
+//! assert_eq!(names(report.weakest_violated()), ["repeatable-read"]);
 //! assert_eq!(report.anomalies[0].to_string(), "G2-item");
 //! assert_eq!(report.anomalies[0].steps[0], "T1 read [] from :x before T2 appended 1 to :x");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -69,5 +69,5 @@ pub use anomaly::{Anomaly, AnomalyKind};
 pub use check::{check_level, check_levels};
 pub use level::{Isolation, Level, Order, UnknownLevel};
 pub use limits::Options;
-pub use report::{Report, Standing, check_transactions};
+pub use report::{LevelVerdict, Report, check_transactions};
 pub use witness::{Proof, Refusal, prove};

@@ -21,11 +21,11 @@ use crate::txns::Txns;
 
 /// The verdict for a level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Standing {
+pub enum LevelVerdict {
     /// The level holds: some version order explains every read without a forbidden anomaly.
     Held,
     /// The level is violated: no such order exists.
-    Broken,
+    Violated,
     /// Neither could be proved.
     Undecided,
 }
@@ -35,7 +35,7 @@ pub enum Standing {
 #[non_exhaustive]
 pub struct Report {
     /// The requested levels, each with its verdict.
-    pub levels: Vec<(Level, Standing)>,
+    pub levels: Vec<(Level, LevelVerdict)>,
     /// The anomalies found, one for each name, most severe first.
     pub anomalies: Vec<Anomaly>,
     /// Anomalies that the requested levels may allow, but that usually indicate a bug: a transaction that missed its
@@ -54,26 +54,26 @@ pub struct Report {
 impl Report {
     /// The verdict for a level, or `None` if it was not requested.
     #[must_use]
-    pub fn standing(&self, level: Level) -> Option<Standing> {
+    pub fn verdict(&self, level: Level) -> Option<LevelVerdict> {
         let found = self.levels.iter().find(|(of, _)| *of == level);
-        found.map(|(_, standing)| *standing)
+        found.map(|(_, verdict)| *verdict)
     }
 
-    pub(crate) fn levels_with(&self, expected: Standing) -> Vec<Level> {
-        let levels = self.levels.iter().filter(|(_, standing)| *standing == expected);
+    pub(crate) fn levels_with(&self, expected: LevelVerdict) -> Vec<Level> {
+        let levels = self.levels.iter().filter(|(_, verdict)| *verdict == expected);
         levels.map(|(level, _)| *level).collect()
     }
 
     /// The strongest levels that held.
     #[must_use]
     pub fn strongest_held(&self) -> Vec<Level> {
-        Level::strongest(&self.levels_with(Standing::Held))
+        Level::strongest(&self.levels_with(LevelVerdict::Held))
     }
 
     /// The weakest levels that were violated.
     #[must_use]
-    pub fn weakest_broken(&self) -> Vec<Level> {
-        Level::weakest(&self.levels_with(Standing::Broken))
+    pub fn weakest_violated(&self) -> Vec<Level> {
+        Level::weakest(&self.levels_with(LevelVerdict::Violated))
     }
 }
 
@@ -84,7 +84,7 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
     let limits = Limits::new(options);
     if quick::is_kept(txns, level, &limits) {
         return Some(Report {
-            levels: vec![(level, Standing::Held)],
+            levels: vec![(level, LevelVerdict::Held)],
             anomalies: Vec::new(),
             suspicious: Vec::new(),
             unclear: None,
@@ -111,7 +111,7 @@ pub(crate) fn check_traceable(
             return Ok(Report {
                 levels: requested
                     .iter()
-                    .map(|level| (*level, Standing::Undecided))
+                    .map(|level| (*level, LevelVerdict::Undecided))
                     .collect(),
                 anomalies: Vec::new(),
                 suspicious: Vec::new(),
@@ -155,7 +155,7 @@ pub(crate) fn check_traceable(
 /// The verdicts for all levels so far.
 struct Levels<'t> {
     txns: &'t dyn TxnDetails,
-    of: Vec<(Level, Option<Standing>)>,
+    of: Vec<(Level, Option<LevelVerdict>)>,
     anomalies: Anomalies,
     unclear: Option<String>,
     /// Whether reads determine the order of writes, through lists or versions, so that an unresolved one may hide a G0.
@@ -187,11 +187,11 @@ impl<'t> Levels<'t> {
 
     fn report(mut self, facts: &Facts, requested: &[Level], limits: &Limits, groups: usize) -> Report {
         self.decide(facts, requested, limits);
-        let of = |level: &Level| (*level, self.standing(*level).unwrap_or(Standing::Undecided));
-        let levels: Vec<(Level, Standing)> = requested.iter().map(of).collect();
+        let of = |level: &Level| (*level, self.verdict(*level).unwrap_or(LevelVerdict::Undecided));
+        let levels: Vec<(Level, LevelVerdict)> = requested.iter().map(of).collect();
         let is_open = levels
             .iter()
-            .any(|(_, standing)| *standing == Standing::Undecided);
+            .any(|(_, verdict)| *verdict == LevelVerdict::Undecided);
         let mut anomalies = self.anomalies.0;
         anomalies.retain(|anomaly| requested.iter().any(|level| anomaly.breaks(*level)));
         anomalies.sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
@@ -209,28 +209,28 @@ impl<'t> Levels<'t> {
         }
     }
 
-    fn standing(&self, level: Level) -> Option<Standing> {
+    fn verdict(&self, level: Level) -> Option<LevelVerdict> {
         self.of.iter().find(|(of, _)| *of == level)?.1
     }
 
     /// Records the verdict for a level, and for the levels that it implies a verdict for.
-    fn mark(&mut self, level: Level, standing: Standing) {
+    fn mark(&mut self, level: Level, verdict: LevelVerdict) {
         for (other, known) in &mut self.of {
-            let follows = match standing {
-                Standing::Held => level.implies(*other),
-                Standing::Broken => other.implies(level),
-                Standing::Undecided => *other == level,
+            let follows = match verdict {
+                LevelVerdict::Held => level.implies(*other),
+                LevelVerdict::Violated => other.implies(level),
+                LevelVerdict::Undecided => *other == level,
             };
-            if follows && matches!(known, None | Some(Standing::Undecided)) {
-                *known = Some(standing);
+            if follows && matches!(known, None | Some(LevelVerdict::Undecided)) {
+                *known = Some(verdict);
             }
         }
     }
 
     fn take_anomalies(&mut self) {
-        for (level, standing) in &mut self.of {
+        for (level, verdict) in &mut self.of {
             if self.anomalies.0.iter().any(|anomaly| anomaly.breaks(*level)) {
-                *standing = Some(Standing::Broken);
+                *verdict = Some(LevelVerdict::Violated);
             }
         }
     }
@@ -238,12 +238,12 @@ impl<'t> Levels<'t> {
     /// A proof is valid only if every read identifies its writer. Read uncommitted depends only on the order of writes.
     fn hold(&mut self, level: Level) {
         if self.unclear.is_none() {
-            return self.mark(level, Standing::Held);
+            return self.mark(level, LevelVerdict::Held);
         }
-        self.mark(level, Standing::Undecided);
+        self.mark(level, LevelVerdict::Undecided);
         if !self.reads_determine_order {
             let isolation = Isolation::ReadUncommitted;
-            self.mark(Level { isolation, ..level }, Standing::Held);
+            self.mark(Level { isolation, ..level }, LevelVerdict::Held);
         }
     }
 
@@ -276,9 +276,9 @@ impl<'t> Levels<'t> {
             for isolation in [Isolation::Serializable, Isolation::SnapshotIsolation] {
                 let level = Level { isolation, order };
                 let is_open =
-                    |requested: &&Level| level.implies(**requested) && self.standing(**requested).is_none();
+                    |requested: &&Level| level.implies(**requested) && self.verdict(**requested).is_none();
                 let is_useful =
-                    self.standing(level).is_none() && requested.iter().any(|requested| is_open(&requested));
+                    self.verdict(level).is_none() && requested.iter().any(|requested| is_open(&requested));
                 if is_useful && matches!(checker.decide(level), Found::Held) {
                     self.hold(level);
                 }
@@ -307,22 +307,22 @@ impl<'t> Levels<'t> {
         limits: &Limits,
     ) {
         for level in requested {
-            let known = self.standing(*level);
+            let known = self.verdict(*level);
             // A violated level may have further anomalies, but skip it if a weaker order is already violated.
             let is_violated = |order: Order| {
-                order < level.order && self.standing(Level { order, ..*level }) == Some(Standing::Broken)
+                order < level.order && self.verdict(Level { order, ..*level }) == Some(LevelVerdict::Violated)
             };
             let has_cycles = !level.isolation.is_quick() || level.isolation <= Isolation::ReadCommitted;
             let is_new = has_cycles && !Order::ALL.into_iter().any(is_violated);
-            let is_reported = known == Some(Standing::Broken) && is_thorough && is_new;
+            let is_reported = known == Some(LevelVerdict::Violated) && is_thorough && is_new;
             if known.is_some() && !is_reported {
                 continue;
             }
             match checker.decide(*level) {
                 Found::Held => self.hold(*level),
-                Found::Undecided => self.mark(*level, Standing::Undecided),
+                Found::Undecided => self.mark(*level, LevelVerdict::Undecided),
                 Found::Violated(cycles) => {
-                    self.mark(*level, Standing::Broken);
+                    self.mark(*level, LevelVerdict::Violated);
                     let mut found = Anomalies::default();
                     let (named, others): (Vec<_>, Vec<_>) = cycles
                         .iter()

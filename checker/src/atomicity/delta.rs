@@ -9,7 +9,7 @@ use crate::zones;
 /// The minimum Δ of a key.
 pub(super) fn least(key: &Key<'_>) -> DeltaAtomicity {
     match zones::check(key.ops) {
-        zones::ZoneResult::NotApplicable => return DeltaAtomicity::Unjudged,
+        zones::ZoneResult::NotApplicable => return DeltaAtomicity::NotApplicable,
         zones::ZoneResult::Linearizable => return DeltaAtomicity::Least(0),
         zones::ZoneResult::Violations(_) => {}
     }

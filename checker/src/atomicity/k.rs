@@ -23,7 +23,7 @@ const SEARCH_MEMORY_BYTES: usize = 32 << 20;
 /// The bounds on the minimum k of a key.
 pub(super) fn bounds(key: &Key<'_>, write_index: &WriteIndex<'_>) -> KAtomicity {
     match zones::check(key.ops) {
-        zones::ZoneResult::NotApplicable => return KAtomicity::Unjudged,
+        zones::ZoneResult::NotApplicable => return KAtomicity::NotApplicable,
         zones::ZoneResult::Linearizable => return KAtomicity::Least(1),
         zones::ZoneResult::Violations(_) => {}
     }

@@ -34,7 +34,7 @@ pub enum DeltaAtomicity {
     /// No Δ suffices, because the violation is not a stale read.
     Never,
     /// Some key has repeated values, or a failed cas that does not report what it found, and no other key is `Never`.
-    Unjudged,
+    NotApplicable,
 }
 
 /// The minimum k over all keys.
@@ -53,8 +53,8 @@ pub enum KAtomicity {
     },
     /// No k suffices, because the violation is not a stale read.
     Never,
-    /// As [`DeltaAtomicity::Unjudged`].
-    Unjudged,
+    /// As [`DeltaAtomicity::NotApplicable`].
+    NotApplicable,
 }
 
 /// How far a history is from atomic.
@@ -105,7 +105,7 @@ impl DeltaAtomicity {
     pub fn ms(self) -> Option<f64> {
         match self {
             Self::Least(ns) => Some(ns as f64 / 1e6),
-            Self::Never | Self::Unjudged => None,
+            Self::Never | Self::NotApplicable => None,
         }
     }
 
@@ -113,7 +113,7 @@ impl DeltaAtomicity {
     fn worse(self, other: Self) -> Self {
         match (self, other) {
             (Self::Never, _) | (_, Self::Never) => Self::Never,
-            (Self::Unjudged, _) | (_, Self::Unjudged) => Self::Unjudged,
+            (Self::NotApplicable, _) | (_, Self::NotApplicable) => Self::NotApplicable,
             (Self::Least(a), Self::Least(b)) => Self::Least(a.max(b)),
         }
     }
@@ -126,7 +126,7 @@ impl KAtomicity {
         match self {
             Self::Least(k) => Some((k, Some(k))),
             Self::Between { at_least, at_most } => Some((at_least, at_most)),
-            Self::Never | Self::Unjudged => None,
+            Self::Never | Self::NotApplicable => None,
         }
     }
 
@@ -142,7 +142,7 @@ impl KAtomicity {
     fn worse(self, other: Self) -> Self {
         match (self, other) {
             (Self::Never, _) | (_, Self::Never) => Self::Never,
-            (Self::Unjudged, _) | (_, Self::Unjudged) => Self::Unjudged,
+            (Self::NotApplicable, _) | (_, Self::NotApplicable) => Self::NotApplicable,
             _ => {
                 let ((a, most), (b, other_most)) = (
                     self.bounds().expect("is judged"),
@@ -160,7 +160,7 @@ impl fmt::Display for DeltaAtomicity {
         match self {
             Self::Least(ns) => write!(f, "{:.1} ms", *ns as f64 / 1e6),
             Self::Never => f.write_str("none"),
-            Self::Unjudged => f.write_str("?"),
+            Self::NotApplicable => f.write_str("?"),
         }
     }
 }
@@ -178,7 +178,7 @@ impl fmt::Display for KAtomicity {
                 at_most: None,
             } => write!(f, "≥ {at_least}"),
             Self::Never => f.write_str("none"),
-            Self::Unjudged => f.write_str("?"),
+            Self::NotApplicable => f.write_str("?"),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use rustc_hash::FxHashMap;
 
 use super::Key;
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::frontier::{self, Model, TimedOp};
 use crate::lower::{Effect, NIL};
 
@@ -84,7 +84,7 @@ impl Model for Window {
 }
 
 /// Whether a key is k-atomic. `k` is at least 1.
-pub(super) fn is_k_atomic(key: &Key<'_>, k: usize, budget: &Budget) -> Result<bool, Spent> {
+pub(super) fn is_k_atomic(key: &Key<'_>, k: usize, budget: &Budget) -> Result<bool, LimitExceeded> {
     let ops: Vec<TimedOp<WindowOp>> = (0..)
         .zip(key.ops.ops.iter().zip(&key.stale))
         .map(|(tag, (op, stale))| TimedOp {

@@ -64,7 +64,7 @@ pub struct Calls {
     pub calls: Vec<Call>,
     /// Whether a cas that failed without another error shows that the register did not hold the expected value at some
     /// point during the call. Otherwise it shows only that the cas had no effect.
-    pub failed_cas_answers: bool,
+    pub failed_cas_observes: bool,
     /// Whether the events had times. Otherwise their numbers order them, but measure no duration.
     pub has_times: bool,
     /// The events of the nemesis, which are not client calls.
@@ -93,7 +93,7 @@ pub struct NemesisEvent {
 impl Calls {
     /// Whether `call` is a cas that found that the register held another value than expected.
     pub(crate) fn is_failed_compare(&self, call: &Call) -> bool {
-        self.failed_cas_answers
+        self.failed_cas_observes
             && &*call.f == "cas"
             && call.outcome == Outcome::Fail
             // After an error such as a refused connection, nothing was compared.

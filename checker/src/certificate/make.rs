@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{Certificate, Counted, Linearization, Proof};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::counterexample::Counterexample;
 use crate::frontier::{self, Register, register_ops};
 use crate::history::{History, Key};
@@ -23,11 +23,11 @@ pub enum NoCertificate {
     ByVersions,
     /// The search for an order reached a limit.
     #[error("{exceeded} while searching for an order of the ops on key {key}")]
-    Spent {
+    LimitExceeded {
         /// The key.
         key: Key,
         /// The limit.
-        exceeded: Spent,
+        exceeded: LimitExceeded,
     },
     /// The search found no order for a valid verdict, which is a bug in this crate.
     #[error(
@@ -92,7 +92,7 @@ fn order(key: &KeyOps, budget: &Budget) -> Result<Vec<u32>, NoCertificate> {
     match frontier::search(&Register, &register_ops(key), budget, true) {
         Ok(frontier::SearchResult::Linearizable(order)) => Ok(order),
         Ok(frontier::SearchResult::Stuck(_)) => Err(NoCertificate::Disagreement { key: key.key }),
-        Err(exceeded) => Err(NoCertificate::Spent {
+        Err(exceeded) => Err(NoCertificate::LimitExceeded {
             key: key.key,
             exceeded,
         }),

@@ -102,7 +102,7 @@ pub use witness::{BadWitness, Witness};
 use serde::{Deserialize, Serialize};
 
 use crate::counterexample::Weakening;
-use crate::model::Flaw;
+use crate::model::OrderError;
 
 /// A proof of a verdict. Operations are identified by their index in the recorded history
 /// ([`crate::history::OpIndex`]), or among its calls.
@@ -246,12 +246,12 @@ pub enum Refusal {
         found: String,
     },
     /// An order is not a linearization.
-    #[error("the order given for {object} is not a linearization: {flaw}")]
+    #[error("the order given for {object} is not a linearization: {error}")]
     NoLinearization {
         /// The object.
         object: String,
         /// What is wrong with it.
-        flaw: Flaw,
+        error: OrderError,
     },
     /// An operation does not belong to the object, or puts no constraint on it.
     #[error("op {0} is not one of the relevant ops on that object")]
@@ -284,11 +284,11 @@ impl Refusal {
     }
 
     /// The refusal of an order for `object`.
-    pub(crate) fn of_order(object: Option<&str>, flaw: Flaw) -> Self {
+    pub(crate) fn of_order(object: Option<&str>, error: OrderError) -> Self {
         let object = object.unwrap_or("the object").to_owned();
-        match flaw {
-            Flaw::TooManyStates(_) => Self::Undecided(format!("{object}: {flaw}")),
-            flaw => Self::NoLinearization { object, flaw },
+        match error {
+            OrderError::TooManyStates(_) => Self::Undecided(format!("{object}: {error}")),
+            error => Self::NoLinearization { object, error },
         }
     }
 

@@ -6,7 +6,7 @@ use super::sub_history::{Kept, refute};
 use super::{Certificate, Counted, Linearization, Proof, Refusal};
 use crate::counterexample::Weakening;
 use crate::history::{History, Key, Value};
-use crate::model::{Flaw, TimedOp, validate};
+use crate::model::{OrderError, TimedOp, validate};
 use crate::sort::SortByInts;
 
 /// Checks that `certificate` proves its verdict for `history`, whose keys are registers with read, write and
@@ -40,7 +40,7 @@ fn verify_order(register: &RegisterOps, claimed: &Linearization) -> Result<(), R
     let places: Vec<u32> = places.collect::<Result<_, Refusal>>()?;
     let index = |place: u32| register.indices[place as usize];
     validate(&Register, &register.ops, &places)
-        .map_err(|flaw: Flaw| Refusal::of_order(claimed.object.as_deref(), flaw.rename(index)))
+        .map_err(|error: OrderError| Refusal::of_order(claimed.object.as_deref(), error.rename(index)))
 }
 
 fn verify_proof(register: &RegisterOps, proof: &Proof) -> Result<(), Refusal> {

@@ -3,7 +3,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::keys::{asks, is_empty, is_steps};
+use super::keys::{is_empty, is_query, is_steps};
 use crate::call::{Call, CallError, Datum, short};
 use crate::history::Outcome;
 
@@ -38,12 +38,12 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<bool, (u64, CallError)> {
 
         if has_sets
             && is_set_update(&call.f)
-            && let Some(answer) = result(call).filter(|answer| answer.as_name().is_none())
-            && *answer != Datum::Nil
-            && *answer != call.argument
-            && is_of_one_kind(&call.argument, answer)
+            && let Some(response) = result(call).filter(|response| response.as_name().is_none())
+            && *response != Datum::Nil
+            && *response != call.argument
+            && is_of_one_kind(&call.argument, response)
         {
-            return Err((event, contradiction(&invocation(call), answer, FIX_VALUE)));
+            return Err((event, contradiction(&invocation(call), response, FIX_VALUE)));
         }
         if was_open {
             let is_open = written(call).any(|value| *value == Datum::Nil);
@@ -66,54 +66,54 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<bool, (u64, CallError)> {
 
 /// Fills in the argument of a call from its completion, unless it failed.
 pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
-    let Some(answer) = call.answer.as_ref().filter(|answer| **answer != Datum::Nil) else {
+    let Some(response) = call.answer.as_ref().filter(|response| **response != Datum::Nil) else {
         return Ok(());
     };
-    if call.outcome == Outcome::Fail || call.argument == *answer {
+    if call.outcome == Outcome::Fail || call.argument == *response {
         return Ok(());
     }
     if call.outcome == Outcome::Info {
         let is_update = is_write(&call.f) || is_set_update(&call.f) || matches!(&*call.f, "cas" | "txn");
-        if is_update && !may_be_error(answer) {
-            fill_indeterminate(&mut call.argument, answer, &*call.f == "txn");
+        if is_update && !may_be_error(response) {
+            fill_indeterminate(&mut call.argument, response, &*call.f == "txn");
         }
         return Ok(());
     }
     match &*call.f {
         // Transactions have other names in some tests, such as `read`.
         f if is_steps(&call.argument) && (f == "txn" || !is_empty(&call.argument)) => {
-            same_steps(&call.argument, answer)?;
+            same_steps(&call.argument, response)?;
         }
         // Some clients answer whether the compare succeeded.
-        "cas" if *answer == Datum::Bool(false) => call.outcome = Outcome::Fail,
+        "cas" if *response == Datum::Bool(false) => call.outcome = Outcome::Fail,
         // A row count. Another number may be a version.
         "cas"
-            if answer.as_int() == Some(0)
+            if response.as_int() == Some(0)
                 && call
                     .argument
                     .as_sequence()
-                    .is_none_or(|values| !values.contains(answer)) =>
+                    .is_none_or(|values| !values.contains(response)) =>
         {
-            return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
+            return Err(contradiction(&invocation(call), response, FIX_EFFECT));
         }
-        f if *answer == Datum::Bool(false)
+        f if *response == Datum::Bool(false)
             && (matches!(f, "acquire" | "lock" | "broadcast")
                 || is_write(f) && call.argument != Datum::Nil) =>
         {
-            return Err(contradiction(&invocation(call), answer, FIX_EFFECT));
+            return Err(contradiction(&invocation(call), response, FIX_EFFECT));
         }
         // A boolean reports whether the set changed.
         f if is_set_update(f) => {
-            let is_value = !is_acknowledgement(answer) && !matches!(answer, Datum::Bool(_));
-            if is_value && fills(&call.argument, answer) {
-                call.argument = answer.clone();
+            let is_value = !is_acknowledgement(response) && !matches!(response, Datum::Bool(_));
+            if is_value && fills(&call.argument, response) {
+                call.argument = response.clone();
             }
         }
-        f if (f == "cas" || is_write(f)) && !is_acknowledgement(answer) => {
-            if fills(&call.argument, answer) {
-                call.argument = answer.clone();
-            } else if is_of_one_kind(&call.argument, answer) {
-                return Err(contradiction(&invocation(call), answer, FIX_VALUE));
+        f if (f == "cas" || is_write(f)) && !is_acknowledgement(response) => {
+            if fills(&call.argument, response) {
+                call.argument = response.clone();
+            } else if is_of_one_kind(&call.argument, response) {
+                return Err(contradiction(&invocation(call), response, FIX_VALUE));
             }
         }
         _ => {}
@@ -140,8 +140,8 @@ fn may_be_error(value: &Datum) -> bool {
 }
 
 /// Fills in what an indeterminate update wrote. The reads of a transaction remain unknown.
-fn fill_indeterminate(argument: &mut Datum, answer: &Datum, is_txn: bool) {
-    match (argument, answer.as_sequence()) {
+fn fill_indeterminate(argument: &mut Datum, response: &Datum, is_txn: bool) {
+    match (argument, response.as_sequence()) {
         (Datum::Vector(steps), Some(completed)) if is_txn && steps.len() == completed.len() => {
             for (step, completed) in steps.iter_mut().zip(completed) {
                 if written_by_step(step).is_some() && fills(step, completed) {
@@ -149,7 +149,7 @@ fn fill_indeterminate(argument: &mut Datum, answer: &Datum, is_txn: bool) {
                 }
             }
         }
-        (argument, _) if !is_txn && fills(argument, answer) => *argument = answer.clone(),
+        (argument, _) if !is_txn && fills(argument, response) => *argument = response.clone(),
         _ => {}
     }
 }
@@ -197,7 +197,7 @@ fn has_unwritten_result(calls: &[Call]) -> bool {
             .as_sequence()
             .and_then(<[Datum]>::first)
             .is_some_and(is_unwritten),
-        (f, Some(value)) => asks(f) && is_unwritten(value),
+        (f, Some(value)) => is_query(f) && is_unwritten(value),
         (_, None) => false,
     })
 }
@@ -214,70 +214,89 @@ fn contradiction(invoked: &str, completed: &Datum, fix: &'static str) -> CallErr
     }
 }
 
-/// Whether `told` equals `asked`, except where that has nil.
-fn fills(asked: &Datum, told: &Datum) -> bool {
-    match (asked, told) {
+/// Whether `completed` equals `invoked`, except where that has nil.
+fn fills(invoked: &Datum, completed: &Datum) -> bool {
+    match (invoked, completed) {
         (Datum::Nil, _) => true,
-        (Datum::Vector(asked), Datum::Vector(told)) => {
-            asked.len() == told.len() && asked.iter().zip(told).all(|(asked, told)| fills(asked, told))
+        (Datum::Vector(invoked), Datum::Vector(completed)) => {
+            invoked.len() == completed.len()
+                && invoked
+                    .iter()
+                    .zip(completed)
+                    .all(|(invoked, completed)| fills(invoked, completed))
         }
-        _ => asked == told,
+        _ => invoked == completed,
     }
 }
 
 /// Whether a completion is a mere acknowledgement, as from Redis. For an object that holds text, it would look like a
 /// value.
-fn is_acknowledgement(told: &Datum) -> bool {
-    told.as_name().is_some_and(|name| name.eq_ignore_ascii_case("ok"))
+fn is_acknowledgement(completed: &Datum) -> bool {
+    completed
+        .as_name()
+        .is_some_and(|name| name.eq_ignore_ascii_case("ok"))
 }
 
 /// Whether both can be values of one object. Otherwise the completion reports something else, such as a version.
-fn is_of_one_kind(asked: &Datum, told: &Datum) -> bool {
-    std::mem::discriminant(asked) == std::mem::discriminant(told)
+fn is_of_one_kind(invoked: &Datum, completed: &Datum) -> bool {
+    std::mem::discriminant(invoked) == std::mem::discriminant(completed)
 }
 
 /// Checks that a transaction completes with the steps that it was invoked with.
-fn same_steps(asked: &Datum, told: &Datum) -> Result<(), CallError> {
-    let (Some(asked), Some(told)) = (asked.elements(), told.elements()) else {
+fn same_steps(invoked: &Datum, completed: &Datum) -> Result<(), CallError> {
+    let (Some(invoked), Some(completed)) = (invoked.elements(), completed.elements()) else {
         return Ok(());
     };
-    if asked.len() != told.len() {
+    if invoked.len() != completed.len() {
         let steps = |count: usize| format!("{count} {}", if count == 1 { "step" } else { "steps" });
         return Err(CallError::OtherValue {
-            invoked: format!("a transaction of {}", steps(asked.len())),
-            completed: format!("one of {}", steps(told.len())),
+            invoked: format!("a transaction of {}", steps(invoked.len())),
+            completed: format!("one of {}", steps(completed.len())),
             fix: FIX_TXN,
         });
     }
-    let differs = |(asked, told): &(&Datum, &Datum)| match (asked.elements(), told.elements()) {
-        (Some(asked), Some(told)) => !is_same_step(&asked, &told),
+    let differs = |(invoked, completed): &(&Datum, &Datum)| match (invoked.elements(), completed.elements()) {
+        (Some(invoked), Some(completed)) => !is_same_step(&invoked, &completed),
         _ => false,
     };
-    let first = asked.iter().copied().zip(told.iter().copied()).find(differs);
+    let first = invoked
+        .iter()
+        .copied()
+        .zip(completed.iter().copied())
+        .find(differs);
     // Some clients list the steps in the order in which they ran them, which is the one that counts.
     let is_reordered = || {
-        let mut left = told.clone();
-        asked.iter().all(|asked| {
-            let same = left.iter().position(|told| !differs(&(asked, told)));
+        let mut left = completed.clone();
+        invoked.iter().all(|invoked| {
+            let same = left.iter().position(|completed| !differs(&(invoked, completed)));
             same.map(|at| left.swap_remove(at)).is_some()
         })
     };
-    match first.filter(|_| asked.len() > REORDERED_MAX || !is_reordered()) {
-        Some((asked, told)) => Err(contradiction(&short(&asked.to_string()), told, FIX_TXN)),
+    match first.filter(|_| invoked.len() > REORDERED_MAX || !is_reordered()) {
+        Some((invoked, completed)) => Err(contradiction(&short(&invoked.to_string()), completed, FIX_TXN)),
         None => Ok(()),
     }
 }
 
-fn is_same_step(asked: &[&Datum], told: &[&Datum]) -> bool {
+fn is_same_step(invoked: &[&Datum], completed: &[&Datum]) -> bool {
     let f = |step: &[&Datum]| step.first().and_then(|f| f.as_name().map(str::to_owned));
-    match (f(asked).as_deref(), asked, told) {
-        _ if f(asked) != f(told) => false,
-        (Some("w" | "write" | "append" | "add" | "inc" | "increment"), [_, asked @ ..], [_, told @ ..]) => {
-            let adds_version = matches!((asked, told), ([_, _], [_, _, _]));
-            (asked.len() == told.len() || adds_version)
-                && asked.iter().zip(told).all(|(asked, told)| fills(asked, told))
+    match (f(invoked).as_deref(), invoked, completed) {
+        _ if f(invoked) != f(completed) => false,
+        (
+            Some("w" | "write" | "append" | "add" | "inc" | "increment"),
+            [_, invoked @ ..],
+            [_, completed @ ..],
+        ) => {
+            let adds_version = matches!((invoked, completed), ([_, _], [_, _, _]));
+            (invoked.len() == completed.len() || adds_version)
+                && invoked
+                    .iter()
+                    .zip(completed)
+                    .all(|(invoked, completed)| fills(invoked, completed))
         }
-        (Some("r" | "read" | "delete" | "del" | "d"), [_, asked, ..], [_, told, ..]) => fills(asked, told),
+        (Some("r" | "read" | "delete" | "del" | "d"), [_, invoked, ..], [_, completed, ..]) => {
+            fills(invoked, completed)
+        }
         _ => true,
     }
 }

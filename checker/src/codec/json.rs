@@ -75,13 +75,13 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
 /// The next value and its end offset in the window. `None` if the input ends first.
 fn next(source: &mut Source<impl Read>) -> Result<Option<(Datum, usize)>, (u64, Problem)> {
     // An error at the end of the window may disappear with more input.
-    let mut is_sure = false;
+    let mut is_confirmed = false;
     loop {
         let text = source.rest();
         let (found, end) = value(text);
         match found {
             Some(Ok(value)) if end < text.len() || source.is_ended() => return Ok(Some((value, end))),
-            Some(Err(error)) if !error.is_eof() && (is_sure || source.is_ended()) => {
+            Some(Err(error)) if !error.is_eof() && (is_confirmed || source.is_ended()) => {
                 // The parser counts lines from the start of the op.
                 let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
                 let at = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
@@ -89,7 +89,7 @@ fn next(source: &mut Source<impl Read>) -> Result<Option<(Datum, usize)>, (u64, 
                 return Err(source.syntax(at, text.split(" at line ").next().unwrap_or(&text)));
             }
             Some(Err(_)) | None if source.is_ended() => return Ok(None),
-            Some(Err(error)) => is_sure = !error.is_eof(),
+            Some(Err(error)) => is_confirmed = !error.is_eof(),
             Some(Ok(_)) | None => {}
         }
         source.fill()?;
@@ -128,10 +128,10 @@ fn is_inexact(error: &serde_json::Error) -> bool {
 /// Like `value`, but reads each number from its text.
 fn exact_value(text: &str) -> (Option<serde_json::Result<Datum>>, usize) {
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    let whole = stream.next();
+    let parsed = stream.next();
     let end = stream.byte_offset();
-    let found = whole.map(|whole| {
-        whole?;
+    let found = parsed.map(|parsed| {
+        parsed?;
         let numbers = RefCell::new(Numbers(&text[..end]));
         let shape = without_numbers(&text[..end]);
         DatumVisitor(Some(&numbers)).deserialize(&mut serde_json::Deserializer::from_str(&shape))

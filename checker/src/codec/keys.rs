@@ -5,7 +5,7 @@ use crate::call::{Call, CallError, Calls, Datum, short};
 use crate::history::{Outcome, Version};
 
 /// Whether this function is invoked without an argument, and so with `[key nil]` if it has a key.
-pub(super) fn asks(f: &str) -> bool {
+pub(super) fn is_query(f: &str) -> bool {
     matches!(
         f,
         "read" | "r" | "read-all" | "get" | "dequeue" | "drain" | "pop" | "acquire" | "lock"
@@ -18,7 +18,7 @@ fn is_lock(f: &str) -> bool {
 
 /// Whether a call shows that values are paired with keys, or `None` if it is ambiguous. A cas has a pair as its
 /// argument, so with a key it has a nested pair.
-fn tells(call: &Call) -> Option<bool> {
+fn implies_keys(call: &Call) -> Option<bool> {
     match (&*call.f, pair(&call.argument)) {
         ("txn", _) => Some(is_keyed_txn(&call.argument)),
         // Its completion fills it in, or it expects nil.
@@ -29,13 +29,13 @@ fn tells(call: &Call) -> Option<bool> {
         ("release" | "unlock", None) => Some(false),
         // Knossos completes histories by copying the result into the invocation.
         (f, Some((_, value)))
-            if asks(f) && *value != Datum::Nil && call.answer.as_ref() == Some(&call.argument) =>
+            if is_query(f) && *value != Datum::Nil && call.answer.as_ref() == Some(&call.argument) =>
         {
             None
         }
         // A put has a key, and an increment is never by a pair.
         ("put" | "increment" | "inc" | "decrement" | "dec", Some(_)) => Some(true),
-        (f, found) if asks(f) => {
+        (f, found) if is_query(f) => {
             Some(found.is_some_and(|(_, value)| *value == Datum::Nil || is_empty(value)))
         }
         _ => None,
@@ -72,15 +72,19 @@ pub(super) fn split(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, Cal
         _ if has_key => return Ok(Vec::new()),
         _ => {}
     }
-    let mut telling = (calls.calls.iter()).filter_map(|call| Some((call, tells(call)?)));
-    let Some((_, keyed)) = telling.next() else {
+    let mut evidence = (calls.calls.iter()).filter_map(|call| Some((call, implies_keys(call)?)));
+    let Some((_, keyed)) = evidence.next() else {
         let is_pair = |call: &Call| pair(&call.argument).is_some();
-        return match calls.calls.iter().find(|call| asks(&call.f) && !is_lock(&call.f)) {
+        return match calls
+            .calls
+            .iter()
+            .find(|call| is_query(&call.f) && !is_lock(&call.f))
+        {
             Some(call) if calls.calls.iter().all(is_pair) => Err((call.events.0, CallError::KeysOrPairs)),
             _ => Ok(Vec::new()),
         };
     };
-    if let Some((other, _)) = telling.find(|(_, says)| *says != keyed) {
+    if let Some((other, _)) = evidence.find(|(_, is_keyed)| *is_keyed != keyed) {
         return Err((other.events.0, CallError::MixedKeys));
     }
     if keyed {
@@ -116,7 +120,7 @@ fn split_keys(calls: &mut Calls) -> Result<(), (u64, CallError)> {
                 found
                     if answer == Datum::Nil
                         || call.outcome != Outcome::Ok
-                        || (found.is_none() && !asks(&call.f)) =>
+                        || (found.is_none() && !is_query(&call.f)) =>
                 {
                     Some(answer)
                 }
@@ -152,7 +156,7 @@ fn asks_for_version(call: &Call) -> Option<bool> {
 
 /// Whether every update specifies the first element of its pair, which is then part of the value and not a version.
 fn are_chosen(calls: &Calls) -> bool {
-    let mut updates = calls.calls.iter().filter(|call| !asks(&call.f)).peekable();
+    let mut updates = calls.calls.iter().filter(|call| !is_query(&call.f)).peekable();
     let chooses = |call: &Call| pair(&call.argument).is_some_and(|(first, _)| *first != Datum::Nil);
     updates.peek().is_some() && updates.all(chooses)
 }
@@ -174,12 +178,12 @@ fn split_versions(calls: &mut Calls) -> Result<Vec<Option<Version>>, (u64, CallE
             call.argument = value;
             return Ok(None);
         };
-        let told = take_pair(answer);
-        if told.is_none() && call.outcome == Outcome::Ok {
+        let versioned = take_pair(answer);
+        if versioned.is_none() && call.outcome == Outcome::Ok {
             return Err(none(call.events.1.unwrap_or(call.events.0), answer));
         }
         call.argument = value;
-        let Some((version, value)) = told else {
+        let Some((version, value)) = versioned else {
             return Ok(None);
         };
         *answer = value;

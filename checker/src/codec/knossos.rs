@@ -45,7 +45,7 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
         if let Some((text, mark)) = event_text(&rest[..end])
             && let Some(event) = parse(text, collector).map_err(|why| (number, Problem::Shape(why)))?
         {
-            collector.failed_cas_answers |= mark == OLD_MARK;
+            collector.failed_cas_observes |= mark == OLD_MARK;
             collector.push(event, number)?;
         }
         source.consume(end + 1);
@@ -66,12 +66,12 @@ fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<()
         return Ok(());
     }
     let event = event_text(line).and_then(|(text, _)| parse(text, collector).ok()?);
-    let is_whole = event.as_ref().is_some_and(|event| {
+    let is_complete = event.as_ref().is_some_and(|event| {
         let has_value = event.outcome == Some(Outcome::Ok) && event.value.is_some();
         let word = line.trim_end().rsplit(['\t', ' ']).next().unwrap_or_default();
         has_value && (word.ends_with([']', ')', '}', '"']) || !collector.has_longer(word))
     });
-    if let Some(event) = event.filter(|_| is_whole)
+    if let Some(event) = event.filter(|_| is_complete)
         && collector.push(event, source.line()).is_ok()
     {
         return Ok(());
@@ -234,7 +234,7 @@ fn parse(text: &str, collector: &mut Collector) -> Result<Option<CallEvent>, Str
 }
 
 fn datum(text: &str, collector: &mut Collector) -> Result<Option<Datum>, String> {
-    if let Some(value) = Plain::new(text, Notation::Edn, &mut collector.names).whole_value() {
+    if let Some(value) = Plain::new(text, Notation::Edn, &mut collector.names).complete_value() {
         return Ok(Some(value));
     }
     Reader::new(text)

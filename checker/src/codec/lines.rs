@@ -75,7 +75,7 @@ impl Entry {
 
 /// A malformed list becomes a string, which the models reject.
 fn parse_list(text: &str) -> Datum {
-    let list = Plain::new(text, Notation::Json, &mut Names::default()).whole_value();
+    let list = Plain::new(text, Notation::Json, &mut Names::default()).complete_value();
     (list.or_else(|| json::json_value(text))).unwrap_or_else(|| Datum::string(text))
 }
 

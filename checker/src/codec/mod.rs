@@ -46,7 +46,7 @@ pub use plain_registers::read_registers;
 pub use registers::Placeholders;
 pub use registers::to_registers;
 pub use sessions::read_cobra;
-pub use transactions::{Deed, Interval, MicroOp, Transactions, read_plume, read_transactions};
+pub use transactions::{Interval, MicroOp, MicroOpKind, Transactions, read_plume, read_transactions};
 
 use crate::call::{
     CallEvent, Calls, CallsBuilder, Datum, Marks, name_transactions, ordered_drains, spell_deletes,
@@ -374,8 +374,8 @@ struct Collector {
     /// logged, which contradicts nothing.
     is_disordered: bool,
     warnings: Vec<Warning>,
-    /// See [`Calls::failed_cas_answers`].
-    failed_cas_answers: bool,
+    /// See [`Calls::failed_cas_observes`].
+    failed_cas_observes: bool,
     marks: Marks,
     /// See [`read_verbatim`].
     is_verbatim: bool,
@@ -468,7 +468,7 @@ impl Collector {
             notes.push(note.to_owned());
         }
         let mut calls = std::mem::take(&mut self.builder).finish();
-        calls.failed_cas_answers = self.failed_cas_answers;
+        calls.failed_cas_observes = self.failed_cas_observes;
         let misplaced = |(event, error)| (self.line_of(event), Problem::Call(error));
         let mut versions = Vec::new();
         if !self.is_verbatim {

@@ -86,7 +86,7 @@ impl<'a> Plain<'a> {
     }
 
     /// Parses a text that consists of exactly one value.
-    pub(super) fn whole_value(mut self) -> Option<Datum> {
+    pub(super) fn complete_value(mut self) -> Option<Datum> {
         let value = self.value(0)?;
         (self.at == self.text.len()).then_some(value)
     }

@@ -46,10 +46,10 @@ fn read(input: &mut dyn Read) -> Option<(History, bool)> {
             };
             let Some(outcome) = outcome else {
                 let is_new = open.insert(process, (history.ops.len(), f, values)).is_none();
-                let is_alike = *is_keyed.get_or_insert(values.0.is_some()) == values.0.is_some();
+                let is_consistent = *is_keyed.get_or_insert(values.0.is_some()) == values.0.is_some();
                 history
                     .ops
-                    .push(invoked(process, f, values, now).filter(|_| is_new && is_alike)?);
+                    .push(invoked(process, f, values, now).filter(|_| is_new && is_consistent)?);
                 continue;
             };
             let (at, called, mut expected) = open.remove(&process)?;
@@ -301,7 +301,7 @@ mod tests {
                 .iter()
                 .all(|text| read_registers(text.as_bytes()).is_some())
         );
-        let (mut choices, mut understood) = (Choices::new(1), 0);
+        let (mut choices, mut accepted) = (Choices::new(1), 0);
         for round in 0..cases(60_000) as usize {
             let mut text = HISTORIES[round % 2].to_owned();
             for _ in 0..choices.below(3) {
@@ -313,9 +313,9 @@ mod tests {
                 let read = read_bytes(text.as_bytes(), Format::JepsenEdn, "h").expect(&text);
                 assert!(read.warnings.is_empty() && read.versions.is_none(), "{text}");
                 assert_eq!(read.registers(), Some(history), "{text}");
-                understood += u32::from(text != HISTORIES[round % 2]);
+                accepted += u32::from(text != HISTORIES[round % 2]);
             }
         }
-        assert!(understood > coverage(500), "{understood}");
+        assert!(accepted > coverage(500), "{accepted}");
     }
 }

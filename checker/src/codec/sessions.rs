@@ -180,8 +180,8 @@ fn is_json(text: &str) -> bool {
 
 fn dbcop_json(text: &str) -> Result<Vec<Txn>, Failed> {
     let shape = |what: &str| (0, Problem::Shape(format!("in a dbcop history, {what}")));
-    let whole = match json::value(text) {
-        (Some(Ok(whole)), end) if text[end..].trim().is_empty() => whole,
+    let document = match json::value(text) {
+        (Some(Ok(document)), end) if text[end..].trim().is_empty() => document,
         (Some(Err(error)), _) => {
             let message = error.to_string().split(" at line ").take(1).collect();
             return Err((
@@ -216,8 +216,8 @@ fn dbcop_json(text: &str) -> Result<Vec<Txn>, Failed> {
     };
     let no_sessions = || shape("`data` must be an array of sessions, each an array of transactions");
     let mut txns = Vec::new();
-    for (session, all) in field(&whole, "data")
-        .unwrap_or(&whole)
+    for (session, all) in field(&document, "data")
+        .unwrap_or(&document)
         .elements()
         .ok_or_else(no_sessions)?
         .into_iter()

@@ -107,9 +107,9 @@ impl<R: Read> Source<R> {
         self.column = self.column_of(0);
         self.window.drain(..self.at);
         self.at = 0;
-        let wanted = self.window.len().max(CHUNK_BYTES);
+        let requested = self.window.len().max(CHUNK_BYTES);
         let mut bytes = std::mem::take(&mut self.partial);
-        let mut bounded = (&mut self.input).take((wanted as u64).min(self.left));
+        let mut bounded = (&mut self.input).take((requested as u64).min(self.left));
         let read = bounded
             .read_to_end(&mut bytes)
             .map_err(|error| (0, error.into()))?;
@@ -117,7 +117,7 @@ impl<R: Read> Source<R> {
         if self.left == 0 {
             return Err((0, Problem::FileTooLong));
         }
-        self.is_ended = read < wanted;
+        self.is_ended = read < requested;
         self.take(bytes)
     }
 

@@ -156,8 +156,9 @@ impl<'a> Models<'a> {
     }
 
     fn linearizable(&self) -> &Result<bool, UnknownReason> {
-        self.linearizable
-            .get_or_init(|| is_linearizable(self.history, &self.options).map_err(UnknownReason::Spent))
+        self.linearizable.get_or_init(|| {
+            is_linearizable(self.history, &self.options).map_err(UnknownReason::LimitExceeded)
+        })
     }
 
     /// Whether some order of the writes is known to make the history regular.
@@ -180,7 +181,7 @@ impl<'a> Models<'a> {
             .time_limit
             .and_then(|limit| Instant::now().checked_add(limit));
         sessions::across_keys(self.known(), &Budget::new(deadline, usize::MAX)).map_err(|exceeded| {
-            UnknownReason::Spent(Undecided {
+            UnknownReason::LimitExceeded(Undecided {
                 exceeded,
                 objects: 1,
                 of: 1,

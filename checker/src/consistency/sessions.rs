@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::causality::{self, Event};
 use super::finding::Known;
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::counterexample::{AnomalyClass, Counterexample};
 use crate::history::{Action, Key, Op, ProcessId};
 use crate::write_index::{observed, written};
@@ -44,7 +44,10 @@ pub(super) fn all(known: &Known<'_>) -> Option<Counterexample> {
 }
 
 /// A read that misses a write on which its session depends. The four guarantees must hold individually.
-pub(super) fn across_keys(known: &Known<'_>, budget: &Budget) -> Result<Option<Counterexample>, Spent> {
+pub(super) fn across_keys(
+    known: &Known<'_>,
+    budget: &Budget,
+) -> Result<Option<Counterexample>, LimitExceeded> {
     let (events, version) = (events(known), |at: u32| {
         known.write_index.version(known.write_index.op(at))
     });

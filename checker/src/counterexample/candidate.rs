@@ -1,7 +1,7 @@
 //! Decides the candidates of shrinking. Most have only a few ops, for which setting up the general search takes longer than a
 //! depth-first search over bit sets. Other algorithms verify the final counterexample.
 
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::frontier::{Model as _, Register};
 use crate::linearizable::{Decision, decide};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
@@ -10,7 +10,7 @@ use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 const STEPS_MAX: u32 = 1000;
 
 /// Whether `part` is not linearizable.
-pub(super) fn is_evidence(part: &KeyOps, budget: &Budget) -> Result<bool, Spent> {
+pub(super) fn is_evidence(part: &KeyOps, budget: &Budget) -> Result<bool, LimitExceeded> {
     if let Some(is_linearizable) = is_linearizable(&part.ops) {
         return Ok(!is_linearizable);
     }

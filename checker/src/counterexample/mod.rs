@@ -15,7 +15,7 @@ pub use anomaly::{AnomalyClass, UnknownAnomaly};
 pub(crate) use explain::{explain, refuted_by};
 pub use prose::duration;
 pub(crate) use prose::{Explainer, gap};
-pub use steps::StepInWords;
+pub use steps::ExplainedStep;
 
 use serde::{Deserialize, Serialize};
 

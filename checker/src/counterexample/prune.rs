@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::candidate::is_evidence;
 use super::shrink::Shrunk;
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
 /// The memory limit for checking one candidate.
@@ -72,7 +72,7 @@ struct Pruner<'a> {
 
 impl Pruner<'_> {
     /// Repeats until no operation can be removed.
-    fn run(&mut self) -> Result<(), Spent> {
+    fn run(&mut self) -> Result<(), LimitExceeded> {
         let mut before = usize::MAX;
         while self.kept.len() < before {
             before = self.kept.len();
@@ -85,7 +85,7 @@ impl Pruner<'_> {
     }
 
     /// Removes the operation at this position, if possible.
-    fn leave_out(&mut self, at: usize) -> Result<bool, Spent> {
+    fn leave_out(&mut self, at: usize) -> Result<bool, LimitExceeded> {
         let mut rest = self.kept.clone();
         let gone = rest.remove(at);
         if let Some(value) = gone.effect.writes() {

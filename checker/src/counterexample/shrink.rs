@@ -10,7 +10,7 @@
 //!   linearizability is prefix-closed (Herlihy and Wing 1990, section 3).
 
 use super::candidate::is_evidence;
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
 
 /// The memory limit for checking one candidate. Candidates are parts of a checked history, and mostly tiny.
@@ -26,7 +26,7 @@ const PRUNED_OPS_MAX: usize = 16;
 pub(super) struct Shrunk {
     pub(super) ops: KeyOps,
     /// The limit that stopped the shrinking early, if any.
-    pub(super) exceeded: Option<Spent>,
+    pub(super) exceeded: Option<LimitExceeded>,
 }
 
 /// The part of `key` up to the end of its op `culprit`.
@@ -72,7 +72,7 @@ fn needs_only_pruning(key: &KeyOps) -> bool {
 struct Shrinker {
     ops: KeyOps,
     limits: Budget,
-    exceeded: Option<Spent>,
+    exceeded: Option<LimitExceeded>,
 }
 
 /// A candidate for removal.

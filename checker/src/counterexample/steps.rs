@@ -6,7 +6,7 @@ use crate::history::{History, OpIndex};
 
 /// One step of a cycle, with its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StepInWords {
+pub struct ExplainedStep {
     /// 0 for a step of the cycle. A deeper step supports the closest preceding one whose depth is one less.
     pub depth: usize,
     /// The earlier operation.
@@ -23,7 +23,7 @@ impl Counterexample {
     /// The steps of the cycle that proves the violation, each followed by its supporting steps when it first appears.
     /// `of` is the history that was checked. The result is empty if the proof is not a cycle.
     #[must_use]
-    pub fn cycle_in_words(&self, of: &History) -> Vec<StepInWords> {
+    pub fn explain_cycle(&self, of: &History) -> Vec<ExplainedStep> {
         let Some(Proof::Cycle(cycle)) = &self.proof else {
             return Vec::new();
         };
@@ -79,13 +79,13 @@ struct StepWriter<'a> {
     explainer: Explainer<'a>,
     cycle: &'a Cycle,
     is_described: Vec<bool>,
-    lines: Vec<StepInWords>,
+    lines: Vec<ExplainedStep>,
 }
 
 impl StepWriter<'_> {
     fn explain(&mut self, number: u32, depth: usize) {
         let step = &self.cycle.steps[number as usize];
-        self.lines.push(StepInWords {
+        self.lines.push(ExplainedStep {
             depth,
             before: OpIndex(step.before),
             after: OpIndex(step.after),

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 
 use super::dive::{Choices, Dive, mark};
 use super::{Model, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 
 /// The penalty, in responses. The orders of this many are tried before a further indeterminate operation.
 const PENALTY: i64 = 16;
@@ -59,7 +59,7 @@ pub(crate) fn best_first<M: Model>(
     ops: &[TimedOp<M::Op>],
     stalled_steps: usize,
     budget: &Budget,
-) -> Result<Option<Vec<u32>>, Spent> {
+) -> Result<Option<Vec<u32>>, LimitExceeded> {
     let mut search = Search {
         dive: Dive::new(model, ops),
         nodes: Vec::new(),

@@ -10,7 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use super::{Model, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
@@ -57,7 +57,7 @@ pub(crate) fn dive<M: Model>(
     steps: usize,
     stalled_steps: usize,
     budget: &Budget,
-) -> Result<Option<Vec<u32>>, Spent> {
+) -> Result<Option<Vec<u32>>, LimitExceeded> {
     let mut dive = Dive::new(model, ops);
     // The dead-end configurations.
     let mut dead: FxHashSet<(u64, u32)> = FxHashSet::default();

@@ -6,7 +6,7 @@ use super::live::{COST, Choice, Goal, Live, LiveOp};
 use super::paths::{OPS_MAX, Paths, START};
 use super::table::{Layout, Precision, Table};
 use super::{Model, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
@@ -61,7 +61,7 @@ const ECONOMICAL_WIDTH_MAX: u8 = 10;
 /// Walks through `ops`, which are in the order of their starts. With `trace` it reports orders.
 ///
 /// # Errors
-/// The limit that was reached, or [`Spent::Inconclusive`] after `steps_max` steps.
+/// The limit that was reached, or [`LimitExceeded::Inconclusive`] after `steps_max` steps.
 pub(super) fn walk<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
@@ -69,7 +69,7 @@ pub(super) fn walk<M: Model>(
     trace: bool,
     precision: Precision,
     steps_max: usize,
-) -> Result<Walk, Spent> {
+) -> Result<Walk, LimitExceeded> {
     let mut returns: Vec<u32> = (0..)
         .zip(ops)
         .filter(|(_, op)| op.end != NEVER)
@@ -195,7 +195,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// The return of `op`: keeps what can have it linearized by now. False if nothing can.
-    fn complete(&mut self, op: usize) -> Result<bool, Spent> {
+    fn complete(&mut self, op: usize) -> Result<bool, LimitExceeded> {
         let live = self.live.find(op as u32);
         let goal = live.goal(self.layout);
         let stride = self.layout.stride();
@@ -323,7 +323,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Expands. A beam first tries few optional ops, and more only if none of those configurations survives.
-    fn expand_cheapest(&mut self, goal: Goal) -> Result<(), Spent> {
+    fn expand_cheapest(&mut self, goal: Goal) -> Result<(), LimitExceeded> {
         let Precision::Beam(width) = self.precision else {
             return self.expand(goal);
         };
@@ -350,7 +350,7 @@ impl<'a, M: Model> Search<'a, M> {
 
     /// Fills `next` with the configurations that are reachable from the current ones and have settled `goal`. Each
     /// path ends as soon as it has.
-    fn expand(&mut self, goal: Goal) -> Result<(), Spent> {
+    fn expand(&mut self, goal: Goal) -> Result<(), LimitExceeded> {
         self.next.clear();
         self.open.clear();
         let rows = self.current.chunks_exact(self.layout.stride());
@@ -371,7 +371,7 @@ impl<'a, M: Model> Search<'a, M> {
                 self.successors(&row, path, goal);
                 self.steps += 1;
                 if self.steps > self.steps_max {
-                    return Err(Spent::Inconclusive);
+                    return Err(LimitExceeded::Inconclusive);
                 }
                 self.budget.spend(self.bytes())?;
             }

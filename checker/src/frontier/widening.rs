@@ -8,7 +8,7 @@
 use super::search::{SearchResult, Stuck, walk};
 use super::table::Precision;
 use super::{Model, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::NEVER;
 
 /// With at most this many ops of unknown outcome, the exact walk is as fast as a beam.
@@ -26,7 +26,7 @@ pub(crate) fn search<M: Model>(
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
     trace: bool,
-) -> Result<SearchResult, Spent> {
+) -> Result<SearchResult, LimitExceeded> {
     let optional = ops.iter().filter(|op| op.end == NEVER).count();
     let mut may_refute = true;
     for width in BEAM_WIDTHS.into_iter().filter(|_| optional > EXACT_OPTIONAL_MAX) {
@@ -51,7 +51,7 @@ pub(crate) fn search<M: Model>(
                 }));
             }
             Ok(SearchResult::Linearizable(_)) => may_refute = false,
-            Err(Spent::Inconclusive) => {}
+            Err(LimitExceeded::Inconclusive) => {}
             Err(exceeded) => return Err(exceeded),
         }
     }

@@ -7,8 +7,8 @@ use super::lower::{BadCall, Named, Part};
 use super::search::{Found, by_search};
 use super::subject::Subject;
 use super::why::Case;
-use super::{Flaw, Shortcut, certify, validate};
-use crate::budget::{Budget, Spent};
+use super::{OrderError, Shortcut, certify, validate};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Calls, Datum};
 use crate::certificate::{Counted, Refusal, response};
 use crate::lower::NEVER;
@@ -30,7 +30,7 @@ pub(super) trait AnyPart: Sync {
     /// The call index of each operation.
     fn calls(&self) -> &[u32];
     /// See [`Subject::refute`].
-    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent>;
+    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, LimitExceeded>;
     /// See [`explain`].
     fn explain(&self, refuted: Refuted<String>, budget: &Budget, limit: Duration) -> ModelVerdict<String>;
     /// See [`decide`].
@@ -45,13 +45,13 @@ pub(super) trait AnyPart: Sync {
     fn has_shortcut(&self, budget: &Budget) -> bool;
 
     /// A linearization, or the longest partial ones.
-    fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, Spent>;
+    fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, LimitExceeded>;
     /// See [`Named::why`].
     fn why(&self, calls: &Calls, culprit: u32, shown: &[u32]) -> Option<String>;
     /// See [`Named::beginnings`].
     fn beginnings(&self) -> Vec<Datum>;
     /// See [`validate()`].
-    fn validate(&self, order: &[u32]) -> Result<(), Flaw>;
+    fn validate(&self, order: &[u32]) -> Result<(), OrderError>;
     /// Whether these calls prove that the part is not linearizable.
     fn verify_sub_history(&self, ops: &[Counted]) -> Result<(), Refusal>;
 }
@@ -97,7 +97,7 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
         &self.calls
     }
 
-    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+    fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, LimitExceeded> {
         Subject::new(&self.model, &self.ops).refute(budget)
     }
 
@@ -125,7 +125,7 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
         !self.model.commutes() && matches!(self.model.shortcut(&self.ops, budget), Ok(Some(_)))
     }
 
-    fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, Spent> {
+    fn orders(&self, calls: &Calls, budget: &Budget) -> Result<Found<String>, LimitExceeded> {
         // A shortcut gives a whole order, but no partial ones.
         if let Some(Shortcut::Linearizable(order)) = self.model.shortcut(&self.ops, budget)? {
             return Ok(Found::Linearizable(order));
@@ -156,7 +156,7 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
         self.model.beginnings(&self.ops)
     }
 
-    fn validate(&self, order: &[u32]) -> Result<(), Flaw> {
+    fn validate(&self, order: &[u32]) -> Result<(), OrderError> {
         validate(&self.model, &self.ops, order)
     }
 

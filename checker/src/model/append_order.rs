@@ -21,7 +21,7 @@ use rustc_hash::FxHashMap;
 use super::lists::{List, Op, Step};
 use super::sequence::EMPTY;
 use super::{Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::sort::SortByInts;
 
 /// The maximum memory per step: entries in three tables, and a few edges.
@@ -31,12 +31,12 @@ const BYTES_PER_STEP: usize = 160;
 enum Stop {
     /// There is none, because of these ops.
     Refuted(Vec<u32>),
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
 }
 
-impl From<Spent> for Stop {
-    fn from(exceeded: Spent) -> Self {
-        Self::Spent(exceeded)
+impl From<LimitExceeded> for Stop {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::LimitExceeded(exceeded)
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) fn decide(
     lists: &[List],
     ops: &[TimedOp<Op>],
     budget: &Budget,
-) -> Result<Option<Shortcut>, Spent> {
+) -> Result<Option<Shortcut>, LimitExceeded> {
     let mut writers: FxHashMap<(u32, u32), u32> = FxHashMap::default();
     let mut steps = lists.len();
     for (at, op) in (0..).zip(ops) {
@@ -70,7 +70,7 @@ pub(super) fn decide(
     match order.linearize() {
         Ok(order) => Ok(Some(Shortcut::Linearizable(order))),
         Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-        Err(Stop::Spent(exceeded)) => Err(exceeded),
+        Err(Stop::LimitExceeded(exceeded)) => Err(exceeded),
     }
 }
 

@@ -19,7 +19,7 @@ use super::report::{CallReport, CallVerdict, CallsCounterexample};
 use super::rules::{self, Rule, RuleVerdict, as_calls};
 use super::set::Set;
 use super::{certify, initial, suggest};
-use crate::budget::Spent;
+use crate::budget::LimitExceeded;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::certificate::{Certificate, Refusal};
 use crate::linearizable::{Options, in_pool};
@@ -187,14 +187,14 @@ pub fn decide_calls(
     calls: &Calls,
     model: BuiltIn,
     options: &Options,
-) -> Result<Result<bool, Spent>, BadCall> {
+) -> Result<Result<bool, LimitExceeded>, BadCall> {
     model.admits(calls)?;
     match model.lower() {
         Some(lower) => decide_parts(lower, calls, options),
         None => by_rule(model, calls, options).map(|report| match report.verdict {
             RuleVerdict::Valid => Ok(true),
             RuleVerdict::Invalid(_) => Ok(false),
-            RuleVerdict::Unknown(_) => Err(Spent::Inconclusive),
+            RuleVerdict::Unknown(_) => Err(LimitExceeded::Inconclusive),
         }),
     }
 }

@@ -7,9 +7,9 @@ use super::culprit::{self, Blame};
 use super::search::{Found, search};
 use super::shrink::shrink;
 use super::subject::Subject;
-use super::validate::Flaw;
+use super::validate::OrderError;
 use super::{Model, TimedOp, validate};
-use crate::budget::{Budget, Reached, Spent};
+use crate::budget::{Budget, LimitExceeded, Reached};
 use crate::history::sane_interval;
 use crate::linearizable::Options;
 
@@ -21,7 +21,7 @@ pub enum ModelVerdict<S> {
     /// There is no linearization.
     NotLinearizable(Stuck<S>),
     /// A limit was reached.
-    Unknown(Spent),
+    Unknown(LimitExceeded),
     /// Two algorithms disagree on a counterexample. This is a bug in this crate, or in the model's `is_pure` or
     /// `group`.
     Disagreement,
@@ -39,7 +39,7 @@ pub struct Stuck<S> {
     /// Whether the rules of [`Model::group`] allow omitting none of them.
     pub minimal: bool,
     /// The limit that stopped the minimization, if any.
-    pub exceeded: Option<Spent>,
+    pub exceeded: Option<LimitExceeded>,
     /// Whether a second algorithm confirmed the counterexample. It is `false` if that took too much time or memory.
     pub verified: bool,
 }
@@ -86,7 +86,7 @@ pub(super) enum Decided<S> {
     Linearizable(Vec<u32>),
     Refuted(Refuted<S>),
     /// A limit was reached, with the search's progress if it is known.
-    Unknown(Spent, Option<Reached>),
+    Unknown(LimitExceeded, Option<Reached>),
     Disagreement,
 }
 
@@ -123,7 +123,7 @@ pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budge
         Err(exceeded) => Decided::Unknown(exceeded, budget.reached()),
         // A model that breaks its own contract must not make a history pass.
         Ok(Found::Linearizable(order)) => match validate(model, ops, &order) {
-            Ok(()) | Err(Flaw::TooManyStates(_)) => Decided::Linearizable(order),
+            Ok(()) | Err(OrderError::TooManyStates(_)) => Decided::Linearizable(order),
             Err(_) => Decided::Disagreement,
         },
         Ok(Found::Stuck { culprit, dead, .. }) => Decided::Refuted(Refuted::BySearch { culprit, dead }),

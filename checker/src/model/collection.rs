@@ -24,7 +24,7 @@
 use rustc_hash::FxHashMap;
 
 use super::Shortcut;
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
@@ -77,12 +77,12 @@ impl Lifetime {
 enum Stop {
     /// These operations, with the others on their values, have no order.
     Refuted(Vec<u32>),
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
 }
 
-impl From<Spent> for Stop {
-    fn from(exceeded: Spent) -> Self {
-        Self::Spent(exceeded)
+impl From<LimitExceeded> for Stop {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::LimitExceeded(exceeded)
     }
 }
 
@@ -92,7 +92,11 @@ const BYTES_PER_OP: usize = 256;
 
 /// Decides whether `ops` are linearizable as a queue, or else as a bag. `None` if a value may be inserted twice, or if
 /// unknown removals may explain an "empty" response in a way that this algorithm does not try.
-pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+pub(super) fn decide(
+    ops: &[Timed],
+    is_queue: bool,
+    budget: &Budget,
+) -> Result<Option<Shortcut>, LimitExceeded> {
     budget.spend(ops.len() * BYTES_PER_OP)?;
     let Some(mut calls) = Calls::new(ops, budget)? else {
         return Ok(None);
@@ -105,12 +109,12 @@ pub(super) fn decide(ops: &[Timed], is_queue: bool, budget: &Budget) -> Result<O
             calls.empties.clear();
             match calls.linearize(is_queue, budget) {
                 Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-                Err(Stop::Spent(exceeded)) => Err(exceeded),
+                Err(Stop::LimitExceeded(exceeded)) => Err(exceeded),
                 Ok(_) => Ok(None),
             }
         }
         Err(Stop::Refuted(evidence)) => Ok(Some(Shortcut::NotLinearizable(evidence))),
-        Err(Stop::Spent(exceeded)) => Err(exceeded),
+        Err(Stop::LimitExceeded(exceeded)) => Err(exceeded),
     }
 }
 
@@ -128,7 +132,7 @@ struct Calls {
 }
 
 impl Calls {
-    fn new(ops: &[Timed], budget: &Budget) -> Result<Option<Self>, Spent> {
+    fn new(ops: &[Timed], budget: &Budget) -> Result<Option<Self>, LimitExceeded> {
         let mut calls = Self {
             inserts: FxHashMap::default(),
             removes: FxHashMap::default(),

@@ -5,14 +5,14 @@
 use rustc_hash::FxHashSet;
 
 use super::{Model, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 
 /// Whether there is a linearization of `ops`.
 pub(super) fn is_linearizable<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
-) -> Result<bool, Spent> {
+) -> Result<bool, LimitExceeded> {
     let mut visited: FxHashSet<(M::State, Box<[u64]>)> = FxHashSet::default();
     let start = (
         model.initial(),

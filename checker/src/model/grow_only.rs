@@ -9,7 +9,7 @@ use rustc_hash::FxHashMap;
 
 use super::set::{Op, doubled};
 use super::{Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::sort::SortByInts;
 
 /// The stage of elements that no full read contains.
@@ -29,7 +29,7 @@ struct Added {
 const BYTES_PER_OP: usize = 160;
 
 /// Decides whether `ops` are linearizable as a set. `None` if an element may be added twice, or is removed.
-pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
     budget.spend(ops.len() * BYTES_PER_OP)?;
     let mut added: FxHashMap<u32, Added> = FxHashMap::default();
     let mut reads: Vec<(&[u32], u32)> = Vec::new();
@@ -61,7 +61,7 @@ pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shor
     Ok(Some(match plan.linearization(reads) {
         Ok(order) => Shortcut::Linearizable(order),
         Err(Stop::Refuted) => Shortcut::NotLinearizable(Vec::new()),
-        Err(Stop::Spent(exceeded)) => return Err(exceeded),
+        Err(Stop::LimitExceeded(exceeded)) => return Err(exceeded),
     }))
 }
 
@@ -69,12 +69,12 @@ pub(super) fn decide(ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shor
 enum Stop {
     /// There is none.
     Refuted,
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
 }
 
-impl From<Spent> for Stop {
-    fn from(exceeded: Spent) -> Self {
-        Self::Spent(exceeded)
+impl From<LimitExceeded> for Stop {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::LimitExceeded(exceeded)
     }
 }
 

@@ -9,7 +9,7 @@ use super::sequence::{EMPTY, Tree, UNREAD};
 use super::tied::{self, Tied};
 use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp, append_order};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::necessary::Access;
@@ -78,7 +78,7 @@ impl Model for ListAppend {
         Some(vec![UNREAD; self.lists.len()])
     }
 
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         append_order::decide(&self.lists, ops, budget)
     }
 

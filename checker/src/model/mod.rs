@@ -96,12 +96,12 @@ pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration
 pub use rules::{
     RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sequential, check_sessions,
 };
-pub use validate::{Flaw, validate};
+pub use validate::{OrderError, validate};
 
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 
 /// A sequential specification: the behavior of an object with one client at a time.
 pub trait Model {
@@ -173,7 +173,11 @@ pub trait Model {
     ///
     /// # Errors
     /// If a limit of `budget` is reached.
-    fn shortcut(&self, ops: &[TimedOp<Self::Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(
+        &self,
+        ops: &[TimedOp<Self::Op>],
+        budget: &Budget,
+    ) -> Result<Option<Shortcut>, LimitExceeded> {
         let _ = (ops, budget);
         Ok(None)
     }

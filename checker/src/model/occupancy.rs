@@ -6,7 +6,7 @@
 use rustc_hash::FxHashMap;
 
 use super::collection::{Action, Timed};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
 
@@ -26,7 +26,7 @@ impl Copies {
 }
 
 /// An operation that found the collection empty, although it held an element throughout.
-pub(super) fn impossible_empty(ops: &[Timed], budget: &Budget) -> Result<Option<u32>, Spent> {
+pub(super) fn impossible_empty(ops: &[Timed], budget: &Budget) -> Result<Option<u32>, LimitExceeded> {
     let is_empty = |op: &Timed| op.action == Action::Empty && op.end != NEVER;
     if !ops.iter().any(is_empty) {
         return Ok(None);

@@ -12,7 +12,7 @@ use super::lower::BadCall;
 use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
 use super::search::Found;
 use super::why::describe_call;
-use crate::budget::{Budget, Spent, Undecided};
+use crate::budget::{Budget, LimitExceeded, Undecided};
 use crate::call::Calls;
 use crate::certificate::{Certificate, Linearization, Proof, Refusal};
 use crate::linearizable::{Options, should_parallelize};
@@ -27,7 +27,7 @@ pub(super) fn decide_parts(
     lower: Lower,
     calls: &Calls,
     options: &Options,
-) -> Result<Result<bool, Spent>, BadCall> {
+) -> Result<Result<bool, LimitExceeded>, BadCall> {
     let deadline = options.time_limit.map(|limit| Instant::now() + limit);
     let budget = Budget::new(deadline, options.memory_limit_bytes);
     let (parts, mut exceeded) = (lower(calls)?, None);
@@ -288,7 +288,7 @@ pub(super) fn find_orders(
             ),
             // `orders` asks for a search where a shortcut finds none.
             Ok(Found::Refuted(_)) => unreachable!("a search tells where it got stuck"),
-            Err(exceeded) => (OrdersEnd::Spent(*exceeded), Vec::new()),
+            Err(exceeded) => (OrdersEnd::LimitExceeded(*exceeded), Vec::new()),
         };
         ObjectOrders {
             object: part.label(),
@@ -322,8 +322,8 @@ pub(super) fn verify_parts(
                 Err(_) => return Ok(Err(format!("call {call} does not belong to {of}"))),
             }
         }
-        if let Err(flaw) = part.validate(&order_of_ops) {
-            return Ok(Err(format!("{of}: {flaw}")));
+        if let Err(error) = part.validate(&order_of_ops) {
+            return Ok(Err(format!("{of}: {error}")));
         }
     }
     Ok(Ok(()))
@@ -371,10 +371,10 @@ fn verify_order(part: &dyn AnyPart, claimed: &Linearization) -> Result<(), Refus
     for call in &claimed.order {
         ops.push(place(part.calls(), *call)? as u32);
     }
-    part.validate(&ops).map_err(|flaw| {
+    part.validate(&ops).map_err(|error| {
         Refusal::of_order(
             claimed.object.as_deref(),
-            flaw.rename(|op| part.calls()[op as usize]),
+            error.rename(|op| part.calls()[op as usize]),
         )
     })
 }

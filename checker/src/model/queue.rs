@@ -10,7 +10,7 @@ use super::lower::{
 use super::occupancy::impossible_empty;
 use super::why::{Case, Change, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::lower::NEVER;
 use crate::necessary::Access;
@@ -123,7 +123,7 @@ impl<D: Discipline> Model for Queue<D> {
         *op == Op::Empty
     }
 
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         let timed = ops.iter().map(|op| collection::Timed {
             action: match op.op {
                 Op::Insert(value) => Action::Insert(value),

@@ -7,7 +7,7 @@ use super::lower::{
 };
 use super::why::{Case, Change, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::history::{Key, Outcome};
 use crate::lower::{Effect, KeyOp, KeyOps, NEVER};
@@ -61,7 +61,7 @@ impl Model for Register {
     }
 
     /// Zones decide registers whose values are unique.
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         budget.spend_steps(ops.len(), 0)?;
         let Some(key) = key_ops(ops) else { return Ok(None) };
         let positions = |ops: &[u32]| ops.iter().map(|at| key.ops[*at as usize].op).collect();

@@ -23,7 +23,7 @@ pub fn check_registers(calls: &Calls, model: BuiltIn, options: &Options) -> Resu
     let verdict = match check_linearizable(&history, options).verdict {
         Verdict::Valid => Some(CallVerdict::Valid(Vec::new())),
         Verdict::Invalid(found) => restate(calls, &origin, &found, options),
-        Verdict::Unknown(UnknownReason::Spent(mut undecided)) => {
+        Verdict::Unknown(UnknownReason::LimitExceeded(mut undecided)) => {
             // The name is that of a renumbered key.
             undecided.furthest.iter_mut().for_each(|(name, _)| *name = None);
             Some(CallVerdict::Unknown(undecided))

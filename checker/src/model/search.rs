@@ -2,7 +2,7 @@
 
 use super::interned::{Interned, Machine};
 use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::frontier;
 use crate::lower::NEVER;
 use crate::sort::SortByInts;
@@ -24,7 +24,7 @@ pub(super) fn holds_by_search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
-) -> Result<bool, Spent> {
+) -> Result<bool, LimitExceeded> {
     Ok(by_dive(model, ops, budget)?.is_some()
         || matches!(by_search(model, ops, budget, false)?, Found::Linearizable(_)))
 }
@@ -35,7 +35,7 @@ pub(super) fn search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
-) -> Result<Found<M::State>, Spent> {
+) -> Result<Found<M::State>, LimitExceeded> {
     match model.shortcut(ops, budget)? {
         None => match by_dive(model, ops, budget)? {
             Some(order) => Ok(Found::Linearizable(order)),
@@ -55,7 +55,11 @@ const STALLED_STEPS: usize = 50_000;
 
 /// A linearization, if a short search finds one.
 #[inline(never)]
-fn by_dive<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+fn by_dive<M: Model>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    budget: &Budget,
+) -> Result<Option<Vec<u32>>, LimitExceeded> {
     let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
     let machine = interned.machine();
     let timed = timed(&machine, ops, numbers);
@@ -97,7 +101,7 @@ pub(super) fn by_search<M: Model>(
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
     trace: bool,
-) -> Result<Found<M::State>, Spent> {
+) -> Result<Found<M::State>, LimitExceeded> {
     let (interned, numbers) = Interned::new(model, ops.iter().map(|op| &op.op));
     let machine = interned.machine();
     let with_states = |orders: Vec<(u32, Vec<u32>)>| {

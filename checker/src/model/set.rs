@@ -7,7 +7,7 @@ use super::lower::{
 };
 use super::why::{Case, Change, QUESTIONS_MAX, Question, value};
 use super::{Model, Shortcut, TimedOp, grow_only};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
 use rustc_hash::FxHashSet;
@@ -91,7 +91,7 @@ impl Model for Set {
         }
     }
 
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         grow_only::decide(ops, budget)
     }
 

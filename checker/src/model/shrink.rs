@@ -10,7 +10,7 @@ use rustc_hash::FxHashSet;
 use super::Model;
 use super::culprit::Blame;
 use super::subject::{Return, Subject};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::sort::SortByInts;
 
 /// The memory limit for checking one candidate.
@@ -22,7 +22,7 @@ const VERIFY_TIME: Duration = Duration::from_secs(5);
 pub(super) struct Shrunk {
     pub(super) ops: Vec<u32>,
     /// The limit that stopped shrinking early, if any.
-    pub(super) exceeded: Option<Spent>,
+    pub(super) exceeded: Option<LimitExceeded>,
     pub(super) verified: bool,
 }
 
@@ -75,7 +75,7 @@ struct Shrinker<'a, M: Model> {
     last: Return,
     kept: Vec<u32>,
     limits: Budget,
-    exceeded: Option<Spent>,
+    exceeded: Option<LimitExceeded>,
 }
 
 impl<M: Model> Shrinker<'_, M> {

@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::search::holds_by_search;
 use super::{Model, Shortcut, TimedOp, depth_first};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 
 /// The return of an op: its time and its position. Ops that return later, in that order, count as pending.
 pub(super) type Return = (u64, u32);
@@ -58,7 +58,7 @@ impl<'a, M: Model> Subject<'a, M> {
     }
 
     /// `None` if the ops are linearizable. Otherwise the evidence of a [`Shortcut`], which may be empty.
-    pub(super) fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, Spent> {
+    pub(super) fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, LimitExceeded> {
         match self.model().shortcut(&self.ops, budget)? {
             Some(Shortcut::Linearizable(_)) => Ok(None),
             Some(Shortcut::NotLinearizable(evidence)) => Ok(Some(evidence)),
@@ -67,7 +67,7 @@ impl<'a, M: Model> Subject<'a, M> {
     }
 
     /// Whether the ops are linearizable, by the independent depth-first search.
-    pub(super) fn cross_check(&self, budget: &Budget) -> Result<bool, Spent> {
+    pub(super) fn cross_check(&self, budget: &Budget) -> Result<bool, LimitExceeded> {
         depth_first::is_linearizable(self.model(), &self.ops, budget)
     }
 

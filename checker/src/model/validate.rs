@@ -7,7 +7,7 @@ use super::{Model, TimedOp};
 
 /// The reason why an order is not a linearization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Flaw {
+pub enum OrderError {
     /// The order contains an op that is not in the history.
     #[error("there is no op {0}")]
     NoSuchOp(u32),
@@ -39,7 +39,7 @@ pub enum Flaw {
 const STATES_MAX: usize = 1 << 12;
 const STEPS_MAX: usize = 1 << 17;
 
-impl Flaw {
+impl OrderError {
     /// The same flaw with its ops renumbered.
     pub(crate) fn rename(self, name: impl Fn(u32) -> u32) -> Self {
         match self {
@@ -62,20 +62,20 @@ impl Flaw {
 ///
 /// # Errors
 /// The first flaw found.
-pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> Result<(), Flaw> {
+pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> Result<(), OrderError> {
     let mut placed = vec![false; ops.len()];
     // The most recently invoked op in the order so far.
     let mut latest: Option<u32> = None;
     let (mut states, mut followed) = (vec![model.initial()], 0);
     for at in order {
-        let op = ops.get(*at as usize).ok_or(Flaw::NoSuchOp(*at))?;
+        let op = ops.get(*at as usize).ok_or(OrderError::NoSuchOp(*at))?;
         if std::mem::replace(&mut placed[*at as usize], true) {
-            return Err(Flaw::Twice(*at));
+            return Err(OrderError::Twice(*at));
         }
         if let (Some(after), Some(end)) = (latest, op.end_ns)
             && end < ops[after as usize].start_ns
         {
-            return Err(Flaw::AgainstTime { op: *at, after });
+            return Err(OrderError::AgainstTime { op: *at, after });
         }
         if latest.is_none_or(|latest| op.start_ns > ops[latest as usize].start_ns) {
             latest = Some(*at);
@@ -86,23 +86,23 @@ pub fn validate<M: Model>(model: &M, ops: &[TimedOp<M::Op>], order: &[u32]) -> R
             if is_legal {
                 continue;
             }
-            return Err(Flaw::WrongResult(*at));
+            return Err(OrderError::WrongResult(*at));
         }
         followed += states.len() - 1;
         let mut after: HashSet<M::State> = HashSet::new();
         for state in states.iter().flat_map(|state| model.step(state, &op.op)) {
             after.insert(state);
             if after.len() > STATES_MAX || followed > STEPS_MAX {
-                return Err(Flaw::TooManyStates(*at));
+                return Err(OrderError::TooManyStates(*at));
             }
         }
         if after.is_empty() {
-            return Err(Flaw::WrongResult(*at));
+            return Err(OrderError::WrongResult(*at));
         }
         states = after.into_iter().collect();
     }
     let left_out = (0..)
         .zip(ops)
         .find(|(at, op)| op.end_ns.is_some() && !placed[*at as usize]);
-    left_out.map_or(Ok(()), |(at, _)| Err(Flaw::LeftOut(at)))
+    left_out.map_or(Ok(()), |(at, _)| Err(OrderError::LeftOut(at)))
 }

@@ -161,7 +161,7 @@ fn a_repeated_value_leaves_delta_and_k_undetermined() {
     let found = atomicity(&history, &Options::default());
     assert_eq!(
         (found.delta, found.k),
-        (DeltaAtomicity::Unjudged, KAtomicity::Unjudged)
+        (DeltaAtomicity::NotApplicable, KAtomicity::NotApplicable)
     );
     assert_eq!(found.k.to_string(), "?");
 }

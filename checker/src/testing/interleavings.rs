@@ -46,7 +46,7 @@ fn calls(ops: &[Op]) -> Calls {
     };
     Calls {
         calls: ops.iter().map(call).collect(),
-        failed_cas_answers: true,
+        failed_cas_observes: true,
         initial: Some(text(0)),
         ..Calls::default()
     }

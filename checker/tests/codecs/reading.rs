@@ -75,7 +75,7 @@ fn a_reused_process_does_not_complete_its_old_op() {
     let calls = calls(text, Format::KnossosLog);
     let outcomes: Vec<Outcome> = calls.calls.iter().map(|call| call.outcome).collect();
     assert_eq!(outcomes, [Outcome::Info, Outcome::Ok]);
-    assert!(calls.failed_cas_answers && !calls.has_times);
+    assert!(calls.failed_cas_observes && !calls.has_times);
 }
 
 /// Java names constants in capitals, and strings that were keywords may keep their colon.

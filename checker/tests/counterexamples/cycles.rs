@@ -13,7 +13,7 @@ fn cycle(ops: Vec<Op>) -> (String, Vec<String>) {
     let verdict = Verdict::Invalid(Box::new(c.clone()));
     let certificate = certify(&history, &verdict, &Options::default()).expect("there is a verdict");
     assert_eq!(verify_registers(&history, &certificate), Ok(()));
-    let steps = c.cycle_in_words(&history).into_iter();
+    let steps = c.explain_cycle(&history).into_iter();
     let steps = steps.map(|step| format!("{}{}", "> ".repeat(step.depth), step.text));
     (
         c.cycle_on_a_line(&history).expect("there is a cycle"),

@@ -9,7 +9,7 @@ use ops::{cas, compare_failed, failed, found, history, info, read, read_nil, sho
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::{AnomalyClass, Weakening};
 use splitbrain_checker::history::{NodeName, Op, OpIndex, ProcessId, ReadModeId, Value};
-use splitbrain_checker::linearizable::{Options, Spent, UnknownReason, Verdict, check_linearizable};
+use splitbrain_checker::linearizable::{LimitExceeded, Options, UnknownReason, Verdict, check_linearizable};
 
 #[test]
 fn a_stale_read_is_shown_by_three_ops() {
@@ -398,10 +398,10 @@ fn an_exhausted_budget_is_unknown_and_never_valid() {
         ..Options::default()
     };
     match check_linearizable(&history, &options).verdict {
-        Verdict::Unknown(UnknownReason::Spent(undecided)) => {
+        Verdict::Unknown(UnknownReason::LimitExceeded(undecided)) => {
             assert_eq!(
                 (undecided.exceeded, undecided.objects, undecided.of),
-                (Spent::Memory, 1, 1)
+                (LimitExceeded::Memory, 1, 1)
             );
             let Some((None, reached)) = undecided.furthest else {
                 panic!("{undecided}");
@@ -415,7 +415,9 @@ fn an_exhausted_budget_is_unknown_and_never_valid() {
         ..Options::default()
     };
     match check_linearizable(&history, &options).verdict {
-        Verdict::Unknown(UnknownReason::Spent(undecided)) => assert_eq!(undecided.exceeded, Spent::Time),
+        Verdict::Unknown(UnknownReason::LimitExceeded(undecided)) => {
+            assert_eq!(undecided.exceeded, LimitExceeded::Time)
+        }
         other => panic!("{other:?}"),
     }
 }

@@ -257,7 +257,7 @@ fn written(calls: Calls) {
 
 /// Where events were in the file, and what only a log can say, does not matter.
 fn without_places(mut calls: Calls) -> Calls {
-    calls.failed_cas_answers = false;
+    calls.failed_cas_observes = false;
     for call in &mut calls.calls {
         call.events = (0, None);
     }

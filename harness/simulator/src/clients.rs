@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use splitbrain_checker::history::{Action, Header, Outcome};
-use splitbrain_consensus::sim::{ANSWERS_AFTER_HEALING, ClientOutcome, ClientRequest, Clients, Next};
+use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Next, RESPONSES_AFTER_HEALING};
 use splitbrain_consensus::{NodeId, Refusal, Time, Version};
 use splitbrain_drivers::Completion;
 use splitbrain_service::forms::{Asked, Form, asked};
 use splitbrain_service::objects::{Object, Refused, Step};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, Served};
-use splitbrain_service::{Answer, Command, Leases, Query};
+use splitbrain_service::{Command, Leases, Query, Response as ServiceResponse};
 
+use super::client_config::ClientConfig;
 use super::pool::{ClientPool, Member};
 use super::recording::{GeneratedOps, Invocation, Recording, Times};
 use super::scenario::{Scenario, ScriptedRequest};
-use super::workbench::ClientConfig;
 use crate::history::{Buffer, Event, Response};
 use crate::load::response::{interpret, perform};
 use crate::workload::ops::{Effect, Op, OpGenerator};
@@ -260,19 +260,21 @@ impl<M> SimClients<M> {
                 term,
             } => (result, served_by, term),
         };
-        let answer = Answer::decode(&result).expect("the service encodes valid responses");
-        if let (Answer::Refused(Refused::Held(token)), Some(request)) = (&answer, &op.request) {
+        let answer = ServiceResponse::decode(&result).expect("the service encodes valid responses");
+        if let (ServiceResponse::Refused(Refused::Held(token)), Some(request)) = (&answer, &op.request) {
             let lease_ms = request["lease_ms"].as_u64().unwrap_or_default();
             self.held.insert(request["key"].to_string(), (*token, lease_ms));
         }
         let body = match (answer, form, op.action()) {
-            (Answer::Steps(results), Some(form), _) => ReplyBody::Other(form.answer(results)),
-            (answer @ Answer::Malformed, ..)
-            | (answer @ Answer::Refused(_), Some(_), _)
-            | (answer @ Answer::Value { .. }, None, Action::Read)
-            | (answer @ Answer::Written { .. }, None, Action::Write { .. })
+            (ServiceResponse::Steps(results), Some(form), _) => ReplyBody::Other(form.answer(results)),
+            (answer @ ServiceResponse::Malformed, ..)
+            | (answer @ ServiceResponse::Refused(_), Some(_), _)
+            | (answer @ ServiceResponse::Value { .. }, None, Action::Read)
+            | (answer @ ServiceResponse::Written { .. }, None, Action::Write { .. })
             | (
-                answer @ (Answer::Swapped { .. } | Answer::Mismatch { .. } | Answer::Missing),
+                answer @ (ServiceResponse::Swapped { .. }
+                | ServiceResponse::Mismatch { .. }
+                | ServiceResponse::Missing),
                 None,
                 Action::Cas { .. },
             ) => answer.into(),
@@ -339,7 +341,7 @@ impl<M> SimClients<M> {
             return;
         }
         let state = &mut self.states[at];
-        let was_served = state.responses_after_healing >= ANSWERS_AFTER_HEALING;
+        let was_served = state.responses_after_healing >= RESPONSES_AFTER_HEALING;
         state.is_idle |= match self.source {
             Source::Generated => was_served,
             Source::Scripted { persists, .. } => {
@@ -435,10 +437,10 @@ impl<M: Copy> Clients<M> for SimClients<M> {
                 ) {
                     (Some(scripted), _) => Next::At(scripted.at_us),
                     (None, Source::Scripted { persists: false, .. }) => Next::Never,
-                    (None, _) => Next::AfterAPause,
+                    (None, _) => Next::AfterThinkTime,
                 }
             }
-            _ => Next::AfterAPause,
+            _ => Next::AfterThinkTime,
         }
     }
 
@@ -449,14 +451,14 @@ impl<M: Copy> Clients<M> for SimClients<M> {
             (Some(_), _) => state.is_done,
             (None, _) if self.has_last_ops => state.is_idle,
             (None, Source::Scripted { persists: false, .. }) => self.next(thread) == Next::Never,
-            (None, _) => responses_after_healing >= ANSWERS_AFTER_HEALING,
+            (None, _) => responses_after_healing >= RESPONSES_AFTER_HEALING,
         }
     }
 
     fn needs(&self) -> String {
         match self.end_us {
             Some(_) => "a response to the workload's final operations".to_owned(),
-            None => format!("{ANSWERS_AFTER_HEALING} responses"),
+            None => format!("{RESPONSES_AFTER_HEALING} responses"),
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A seed determines a cluster, its settings, a network and faults. Generating them costs almost nothing compared with
 //! the run, and most runs reach nothing new. A guided simulation learns which features lead to rare coverage points
-//! (`consensus::sim::sights`), generates several seeds, and runs the one with the highest score. A point that is
+//! (`consensus::sim::observations`), generates several seeds, and runs the one with the highest score. A point that is
 //! reached often is no longer rare, so the search moves on to others.
 
 use std::collections::HashMap;

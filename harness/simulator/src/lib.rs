@@ -3,6 +3,7 @@
 //!
 //! This crate is internal to Splitbrain: its API can change in any release.
 
+mod client_config;
 mod clients;
 pub mod ddmin;
 mod guided;
@@ -18,13 +19,12 @@ mod seeds;
 mod services;
 mod timeline;
 mod verdict;
-mod workbench;
 
+pub use client_config::RATE_DEFAULT;
 pub use options::{SimulateOptions, families};
 pub use protocols::{SimulatedSystem, named, simulated_systems};
 pub use report::anomaly;
-pub use seeds::{Campaign, Caught, Finding, SeedFailure, Watcher, hunt};
-pub use workbench::RATE_DEFAULT;
+pub use seeds::{Campaign, FailingSeed, Finding, SeedFailure, Watcher, hunt};
 
 use splitbrain_runner::config::{catalog, claims, rerun, test_file};
 use splitbrain_runner::exit::{self, Exit};
@@ -72,7 +72,7 @@ pub fn simulate(options: &SimulateOptions) -> Result<Exit> {
     };
     output::print(&text);
     Ok(match (&finding.caught, &finding.without_verdict) {
-        (Some(caught), _) if campaign.unpromised(caught.seed).is_some() => Exit::Unknown,
+        (Some(caught), _) if campaign.why_no_guarantee(caught.seed).is_some() => Exit::Unknown,
         (Some(_), _) => Exit::Violation,
         (None, Some(_)) => Exit::Unknown,
         (None, None) => Exit::Pass,

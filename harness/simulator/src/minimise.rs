@@ -9,7 +9,7 @@ use super::options::SimulateOptions;
 use super::reduce::{Reduced, reduce};
 use super::report::{anomaly, what};
 use super::scenario::{Replayer, Scenario};
-use super::seeds::{Campaign, Caught, record_panics};
+use super::seeds::{Campaign, FailingSeed, record_panics};
 use super::timeline::timeline;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -38,7 +38,7 @@ pub(super) struct Minimised {
 ///
 /// # Errors
 /// If the store cannot be written, or the seed did not fail again.
-pub(super) fn minimise(campaign: &Campaign, caught: &Caught, store: &Path) -> Result<Minimised> {
+pub(super) fn minimise(campaign: &Campaign, caught: &FailingSeed, store: &Path) -> Result<Minimised> {
     let seed = caught.seed;
     // Check the directory first, because minimization takes a while.
     let directory = store.join(DIRECTORY);

@@ -9,9 +9,9 @@ use clap::{Args, Parser};
 use splitbrain_consensus::sim::{Nemesis, SimConfig};
 use splitbrain_systems::{Asked, REGISTER, ReadModeInfo};
 
+use super::client_config::{FixedSettings, RATE_DEFAULT};
 use super::protocols::{self, SimulatedSystem};
 use super::seeds::Campaign;
-use super::workbench::{RATE_DEFAULT, Wanted};
 use crate::catalog;
 use crate::claims;
 use crate::config::defaults::STORE_DEFAULT;
@@ -211,18 +211,15 @@ impl SimulateOptions {
             None => None,
         };
         let mut campaign = Campaign::new(system, mutant.map(|mutant| mutant.name));
-        campaign.wanted = self.wanted(system)?;
-        let workload = campaign
-            .wanted
-            .workload
-            .map_or(REGISTER, |workload| workload.name);
+        campaign.fixed = self.fixed(system)?;
+        let workload = campaign.fixed.workload.map_or(REGISTER, |workload| workload.name);
         if let Some(note) = mutant.and_then(|mutant| hidden(mutant, workload)) {
             output::note_once(&format!("note: {note}"));
         }
         campaign.config = SimConfig {
             safety_us: u64::try_from(self.safety_time.0.as_micros()).unwrap_or(u64::MAX),
             trace: self.trace,
-            look: self.guided,
+            observe: self.guided,
             ..campaign.config
         };
         if !self.nemesis.is_empty() {
@@ -236,11 +233,11 @@ impl SimulateOptions {
                     .into(),
             ));
         }
-        campaign.wanted.traitors = self.traitors;
+        campaign.fixed.traitors = self.traitors;
         if lies && self.claim.is_none() {
-            let asked_for = &campaign.wanted.read_modes;
+            let asked_for = &campaign.fixed.read_modes;
             without_trust_in_nodes(system.system, asked_for.clone(), true)?;
-            campaign.wanted.has_liars = true;
+            campaign.fixed.has_traitors = true;
         }
         campaign.rate = self.rate.unwrap_or(RATE_DEFAULT);
         campaign.keep_going = self.keep_going;
@@ -251,7 +248,7 @@ impl SimulateOptions {
 
 impl SimulateOptions {
     /// What is not to be drawn from the seeds.
-    fn wanted(&self, simulated: SimulatedSystem) -> Result<Wanted> {
+    fn fixed(&self, simulated: SimulatedSystem) -> Result<FixedSettings> {
         let system = simulated.system;
         if let Some(observers) = self.observers.filter(|observers| *observers > 0) {
             if !system.properties().has_observers {
@@ -290,21 +287,21 @@ impl SimulateOptions {
                  sockets\n  to test this workload: splitbrain run {system} --workload {workload}"
             )));
         }
-        let held_to = match is_of_registers {
+        let claims = match is_of_registers {
             true => Vec::new(),
             false => {
                 let modes = catalog::read_modes(system, &self.read_mode)?;
                 claims::judged(system, workload, &modes, !read_modes.is_empty(), claim)?
             }
         };
-        Ok(Wanted {
+        Ok(FixedSettings {
             workload: (!is_of_registers).then_some(workload),
-            held_to,
+            claims,
             nodes: self.nodes,
             observers: self.observers,
             read_modes,
             claim,
-            ..Wanted::default()
+            ..FixedSettings::default()
         })
     }
 }
@@ -313,15 +310,15 @@ impl SimulateOptions {
 ///
 /// # Errors
 /// [`Failure::Usage`] if there is no such family, with the known ones.
-pub fn families(wanted: &[String]) -> Result<Vec<Nemesis>> {
+pub fn families(requested: &[String]) -> Result<Vec<Nemesis>> {
     let find = |name: &String| {
         let found = names::find("simulated fault", name.trim(), &Nemesis::ALL, |(_, name)| name);
         found.map(|(family, _)| *family)
     };
-    let wanted: Vec<Nemesis> = wanted.iter().map(find).collect::<Result<_>>()?;
+    let requested: Vec<Nemesis> = requested.iter().map(find).collect::<Result<_>>()?;
     // What a seed draws depends on their order, which must not be the user's: a run is to be repeated.
     let all = Nemesis::ALL.into_iter().map(|(family, _)| family);
-    Ok(all.filter(|family| wanted.contains(family)).collect())
+    Ok(all.filter(|family| requested.contains(family)).collect())
 }
 
 #[cfg(test)]
@@ -356,7 +353,7 @@ mod tests {
         let unpromised = |line: &str| {
             let options = SimulateOptions::parse(line.split_whitespace()).unwrap();
             let campaign = options.campaign().unwrap();
-            (0..20).any(|seed| campaign.unpromised(seed).is_some())
+            (0..20).any(|seed| campaign.why_no_guarantee(seed).is_some())
         };
         for liars in 1..=3 {
             let line = format!("--system pbft --nemesis traitor --traitors {liars}");

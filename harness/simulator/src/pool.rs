@@ -4,7 +4,7 @@
 use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_systems::Asked;
 
-use super::workbench::ClientConfig;
+use super::client_config::ClientConfig;
 use crate::workload::{Layout, Placement};
 
 /// A client that moves between nodes does so after this many operations, and after each one that does not succeed.

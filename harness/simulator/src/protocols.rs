@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use splitbrain_consensus::sim::{Clients, Outcome, Script, SimConfig, Simulated, play, simulate};
+use splitbrain_consensus::sim::{Clients, Outcome, Script, SimConfig, Simulated, replay, simulate};
 use splitbrain_kv::Kv;
 use splitbrain_node::{ForProtocol, Hosted, with_protocol};
 use splitbrain_raft::Raft;
@@ -11,11 +11,11 @@ use splitbrain_systems::{Service, System, systems};
 use splitbrain_zab::Zab;
 use splitbrain_znodes::Znodes;
 
+use super::client_config::ClientConfig;
 use super::clients::SimClients;
 use super::recording::{GeneratedOps, Recording, Times};
 use super::scenario::Scenario;
 use super::services::{RegistersIn, Replicated};
-use super::workbench::ClientConfig;
 use crate::failure::Result;
 use crate::names;
 use crate::workload::Random;
@@ -130,7 +130,7 @@ fn replay_scenario<P: Simulated + Hosted, S: Replicated>(
         modes,
         Times::of(scenario.heal_us, config),
     );
-    let outcome = play::<P, _, _>(
+    let outcome = replay::<P, _, _>(
         script,
         config,
         options,

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use splitbrain_consensus::NodeId;
-use splitbrain_consensus::sim::{Blow, Struck};
+use splitbrain_consensus::sim::{ScriptedFault, TimedFault};
 
 use super::report::anomaly;
 use super::scenario::{Replayer, Scenario, Simplifications};
@@ -332,7 +332,7 @@ impl Reducer<'_> {
     /// Removes observers one at a time, and voters in pairs, so that their number stays odd.
     fn nodes(&mut self) -> Result<(), BudgetExceeded> {
         // The number of tolerated Byzantine nodes depends on the cluster size.
-        let is_byzantine = |fault: &Struck| matches!(fault.blow, Blow::Lie(_));
+        let is_byzantine = |fault: &TimedFault| matches!(fault.fault, ScriptedFault::Lie(_));
         if self.best.faults.iter().any(is_byzantine) {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use splitbrain_consensus::sim::{Failure, FaultRecord};
 
 use super::options::Seeds;
-use super::seeds::{Campaign, Caught, Finding, SeedFailure, UncheckedSeed, Watcher};
+use super::seeds::{Campaign, FailingSeed, Finding, SeedFailure, UncheckedSeed, Watcher};
 use crate::output::{self, Table};
 
 /// A progress bar for the seeds, on a terminal.
@@ -58,7 +58,7 @@ pub fn anomaly(failure: &SeedFailure) -> String {
 /// A one-sentence description of the failure.
 pub(super) fn what(failure: &SeedFailure) -> String {
     match failure {
-        SeedFailure::Protocol(Failure::Invariant(violation)) => violation.what.clone(),
+        SeedFailure::Protocol(Failure::Invariant(violation)) => violation.description.clone(),
         SeedFailure::Protocol(Failure::Stuck(what) | Failure::Panicked(what)) => what.clone(),
         SeedFailure::Claim(example) => example.reason.clone(),
     }
@@ -67,16 +67,16 @@ pub(super) fn what(failure: &SeedFailure) -> String {
 /// The finding for a terminal of `width` columns.
 pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> String {
     let mut text = String::new();
-    let target = match campaign.wanted.workload {
+    let target = match campaign.fixed.workload {
         Some(workload) => format!("{}, workload {}", campaign.subject(), workload.name),
         None => campaign.subject(),
     };
-    let nodes = match (&finding.caught, campaign.wanted.nodes) {
+    let nodes = match (&finding.caught, campaign.fixed.nodes) {
         (_, Some(nodes)) => nodes.to_string(),
         (Some(caught), None) if finding.seeds == 1 => campaign.generate(caught.seed).0.nodes.to_string(),
         _ => sizes(campaign),
     };
-    let observers = match campaign.wanted.observers {
+    let observers = match campaign.fixed.observers {
         None | Some(0) => String::new(),
         Some(observers) => format!(" and {}", output::plural(u64::from(observers), "observer")),
     };
@@ -89,14 +89,14 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
         "{target}: {}, {nodes} nodes{observers}, {}, {elections}{}",
         output::plural(
             finding.seeds,
-            if campaign.config.look {
+            if campaign.config.observe {
                 "guided seed"
             } else {
                 "seed"
             }
         ),
         output::plural(finding.faults, "fault"),
-        output::plural(finding.answers, "answer")
+        output::plural(finding.responses, "answer")
     );
     let _ = writeln!(text, "{}", output::wrap(&load, width));
     let _ = writeln!(
@@ -114,7 +114,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
         None if finding.undecided > 0 => text.push_str("no other seed violated an invariant or a claim\n"),
         None => text.push_str("no invariant was violated, every claim held, and every run made progress\n"),
         Some(caught) => {
-            if let Some(explanation) = campaign.unpromised(caught.seed) {
+            if let Some(explanation) = campaign.why_no_guarantee(caught.seed) {
                 let explanation = format!("no guarantee applies: {explanation}. The result:");
                 let _ = writeln!(text, "{}", output::wrap(&explanation, width));
             }
@@ -127,7 +127,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
 
 /// The cluster sizes that seeds can generate, such as `3 or 5`.
 fn sizes(campaign: &Campaign) -> String {
-    let mut sizes = campaign.wanted.sizes(campaign.system.system);
+    let mut sizes = campaign.fixed.sizes(campaign.system.system);
     sizes.sort_unstable();
     sizes.dedup();
     let sizes: Vec<_> = sizes.iter().map(ToString::to_string).collect();
@@ -137,7 +137,7 @@ fn sizes(campaign: &Campaign) -> String {
     }
 }
 
-fn failure_text(campaign: &Campaign, caught: &Caught, width: usize) -> String {
+fn failure_text(campaign: &Campaign, caught: &FailingSeed, width: usize) -> String {
     let mut text = format!("seed {}: {}\n", caught.seed, anomaly(&caught.failure));
     text += &match &caught.failure {
         SeedFailure::Protocol(_) => output::wrap(&what(&caught.failure), width) + "\n",
@@ -213,12 +213,12 @@ pub(super) fn json(campaign: &Campaign, finding: &Finding, shrunk: Option<Value>
     let mut object = json!({
         "system": campaign.system.system.name(),
         "mutant": campaign.mutant,
-        "nodes": campaign.wanted.nodes,
+        "nodes": campaign.fixed.nodes,
         "seeds": finding.seeds,
         "failed": finding.failed,
         "undecided": finding.undecided,
         "verdict": match (&finding.caught, &finding.without_verdict) {
-            (Some(caught), _) if campaign.unpromised(caught.seed).is_some() => "unknown",
+            (Some(caught), _) if campaign.why_no_guarantee(caught.seed).is_some() => "unknown",
             (Some(_), _) => "violation",
             (None, Some(_)) => "unknown",
             (None, None) => "pass",
@@ -228,7 +228,7 @@ pub(super) fn json(campaign: &Campaign, finding: &Finding, shrunk: Option<Value>
         "virtual_seconds_per_core_second": finding.virtual_seconds / finding.worker_seconds.max(1e-9),
         "caught": caught,
     });
-    if let Some(workload) = campaign.wanted.workload {
+    if let Some(workload) = campaign.fixed.workload {
         object["workload"] = workload.name.into();
     }
     if let Some(shrunk) = shrunk {

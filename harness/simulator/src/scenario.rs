@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::history::{Action, History, Key, Op, Value};
 use splitbrain_consensus::NodeId;
-use splitbrain_consensus::sim::{Blow, Chance, Failure, Script, SimConfig, Struck};
+use splitbrain_consensus::sim::{Failure, RandomSource, Script, ScriptedFault, SimConfig, TimedFault};
 
+use super::client_config::ClientConfig;
 use super::recording::{GeneratedOps, Invocation};
 use super::seeds::{Campaign, RunResult, SeedFailure};
-use super::workbench::ClientConfig;
 use crate::workload::{Placement, Request};
 
 /// The latest time at which faults may heal: one hour of virtual time.
@@ -96,7 +96,7 @@ pub(super) struct Scenario {
     pub(super) chance: Option<u64>,
     pub(super) calm: Simplifications,
     #[serde(default, rename = "fault")]
-    pub(super) faults: Vec<Struck>,
+    pub(super) faults: Vec<TimedFault>,
     #[serde(default, rename = "op")]
     pub(super) requests: Vec<ScriptedRequest>,
 }
@@ -161,23 +161,25 @@ impl Scenario {
             false => scenario.observers -= 1,
         }
         let number = |node: NodeId| (node != removed).then(|| NodeId(node.0 - u16::from(node > removed)));
-        let renumbered = |fault: &Struck| {
-            let blow = match &fault.blow {
-                Blow::Cut(pairs) => {
+        let renumbered = |fault: &TimedFault| {
+            let scripted = match &fault.fault {
+                ScriptedFault::Cut(pairs) => {
                     let pairs = pairs
                         .iter()
                         .filter_map(|(from, to)| Some((number(*from)?, number(*to)?)));
-                    Blow::Cut(pairs.collect())
+                    ScriptedFault::Cut(pairs.collect())
                 }
-                Blow::Crash(node) => Blow::Crash(number(*node)?),
-                Blow::Pause(node) => Blow::Pause(number(*node)?),
-                Blow::Hold(node) => Blow::Hold(number(*node)?),
-                Blow::Lie(node) => Blow::Lie(number(*node)?),
-                Blow::Transfer(node) => Blow::Transfer(number(*node)?),
-                Blow::Members(nodes) => Blow::Members(nodes.iter().copied().filter_map(number).collect()),
+                ScriptedFault::Crash(node) => ScriptedFault::Crash(number(*node)?),
+                ScriptedFault::Pause(node) => ScriptedFault::Pause(number(*node)?),
+                ScriptedFault::Hold(node) => ScriptedFault::Hold(number(*node)?),
+                ScriptedFault::Lie(node) => ScriptedFault::Lie(number(*node)?),
+                ScriptedFault::Transfer(node) => ScriptedFault::Transfer(number(*node)?),
+                ScriptedFault::Members(nodes) => {
+                    ScriptedFault::Members(nodes.iter().copied().filter_map(number).collect())
+                }
             };
-            Some(Struck {
-                blow,
+            Some(TimedFault {
+                fault: scripted,
                 ..fault.clone()
             })
         };
@@ -254,7 +256,7 @@ impl<'a> Replayer<'a> {
         if scenario.heal_us > HEAL_US_MAX {
             return Err(format!("heal_us exceeds {HEAL_US_MAX}"));
         }
-        let targets = scenario.faults.iter().flat_map(|fault| fault.blow.nodes());
+        let targets = scenario.faults.iter().flat_map(|fault| fault.fault.nodes());
         let destinations = scenario.requests.iter().map(|request| request.node);
         if let Some(node) = targets
             .chain(destinations)
@@ -318,16 +320,16 @@ impl<'a> Replayer<'a> {
         script.heal_us = scenario.heal_us;
         script.faults.clone_from(&scenario.faults);
         if let Some(seed) = scenario.chance {
-            script.chance = Chance { tape: None, seed };
+            script.random_source = RandomSource { tape: None, seed };
         }
         if scenario.calm.network {
-            script.calm_network();
+            script.heal_network();
         }
         if scenario.calm.disks {
-            script.calm_disks();
+            script.heal_disks();
         }
         if scenario.calm.clocks {
-            script.calm_clocks();
+            script.heal_clocks();
         }
         script
     }

@@ -11,12 +11,12 @@ use splitbrain_checker::history::History;
 use splitbrain_consensus::sim::{Failure, Nemesis, Outcome, SimConfig, features};
 use splitbrain_reports::results::Counterexample;
 
+use super::client_config::{ClientConfig, FixedSettings, RATE_DEFAULT};
 use super::guided::Guide;
 use super::protocols::{CLOCK_DRIFT_PPM, SimulatedSystem};
 use super::recording::Invocation;
 use super::recording::Recording;
 use super::verdict::{CheckedHistory, Verdict, check};
-use super::workbench::{ClientConfig, RATE_DEFAULT, Wanted};
 use crate::config::unpromised;
 
 thread_local! {
@@ -34,7 +34,7 @@ pub struct Campaign {
     /// The configuration of the simulation, except for the parts that each seed generates.
     pub config: SimConfig,
     /// The settings that are fixed instead of generated.
-    pub(super) wanted: Wanted,
+    pub(super) fixed: FixedSettings,
     /// The approximate number of operations that a run's clients invoke per second of virtual time.
     pub rate: u32,
     /// Whether to continue after the first failing seed.
@@ -65,7 +65,7 @@ pub(super) struct RunResult {
 
 /// A seed that failed.
 #[derive(Clone, Debug)]
-pub struct Caught {
+pub struct FailingSeed {
     /// The seed.
     pub seed: u64,
     /// How it failed.
@@ -97,7 +97,7 @@ pub struct Finding {
     /// The lowest of these that was run, and why.
     pub without_verdict: Option<UncheckedSeed>,
     /// The lowest seed that failed, of those that were run.
-    pub caught: Option<Caught>,
+    pub caught: Option<FailingSeed>,
     /// Virtual time over all seeds, seconds.
     pub virtual_seconds: f64,
     /// Real time, seconds.
@@ -105,7 +105,7 @@ pub struct Finding {
     /// Time of all workers together, seconds.
     pub worker_seconds: f64,
     /// Requests that got a response.
-    pub answers: u64,
+    pub responses: u64,
     /// Terms that had a leader.
     pub elections: u64,
     /// Faults that were injected.
@@ -132,7 +132,7 @@ impl Campaign {
             system,
             mutant,
             config,
-            wanted: Wanted::default(),
+            fixed: FixedSettings::default(),
             rate: RATE_DEFAULT,
             keep_going: false,
             workers: None,
@@ -151,33 +151,33 @@ impl Campaign {
     pub fn replay_command(&self, seed: u64) -> String {
         let name = self.system.system.name();
         let mut command = format!("{} simulate --system {name}", crate::rerun::program());
-        if let Some(workload) = self.wanted.workload {
+        if let Some(workload) = self.fixed.workload {
             command += &format!(" --workload {}", workload.name);
         }
         if let Some(mutant) = self.mutant {
             command += &format!(" --mutant {name}/{mutant}");
         }
-        if self.config.nemesis != Nemesis::USUAL {
+        if self.config.nemesis != Nemesis::DEFAULT {
             let families = Nemesis::ALL
                 .iter()
                 .filter(|(family, _)| self.config.nemesis.contains(family));
             let names: Vec<_> = families.map(|(_, name)| *name).collect();
             command += &format!(" --nemesis {}", names.join(","));
         }
-        if let Some(nodes) = self.wanted.nodes {
+        if let Some(nodes) = self.fixed.nodes {
             command += &format!(" --nodes {nodes}");
         }
-        if let Some(traitors) = self.wanted.traitors {
+        if let Some(traitors) = self.fixed.traitors {
             command += &format!(" --traitors {traitors}");
         }
-        if let Some(observers) = self.wanted.observers {
+        if let Some(observers) = self.fixed.observers {
             command += &format!(" --observers {observers}");
         }
-        if !self.wanted.read_modes.is_empty() {
-            let modes: Vec<_> = self.wanted.read_modes.iter().map(|mode| mode.name).collect();
+        if !self.fixed.read_modes.is_empty() {
+            let modes: Vec<_> = self.fixed.read_modes.iter().map(|mode| mode.name).collect();
             command += &format!(" --read-mode {}", modes.join(","));
         }
-        if let Some(claim) = self.wanted.claim {
+        if let Some(claim) = self.fixed.claim {
             command += &format!(" --consistency {claim}");
         }
         if self.rate != RATE_DEFAULT {
@@ -226,7 +226,7 @@ impl Campaign {
         let run_result = self.run(seed);
         guide().learn(
             features,
-            &run_result.outcome.sights,
+            &run_result.outcome.observations,
             run_result.outcome.stats.events,
         );
         (seed, run_result)
@@ -246,7 +246,7 @@ impl Campaign {
 
     /// The configuration of the clients and of the cluster that a seed generates.
     pub(super) fn generate(&self, seed: u64) -> (ClientConfig, SimConfig) {
-        let client_config = ClientConfig::generate(&self.system, &self.wanted, self.rate, seed);
+        let client_config = ClientConfig::generate(&self.system, &self.fixed, self.rate, seed);
         let config = SimConfig {
             nodes: client_config.nodes,
             observers: client_config.observers,
@@ -263,11 +263,11 @@ impl Campaign {
     fn traitors(&self, nodes: u16) -> u16 {
         let tolerated = (self.system.system.properties().byzantine_nodes_max)(nodes.into());
         let usual = u16::try_from(tolerated).unwrap_or(u16::MAX).max(1);
-        self.wanted.traitors.unwrap_or(usual)
+        self.fixed.traitors.unwrap_or(usual)
     }
 
     /// Why no guarantee applies to the run of a seed, if it has more Byzantine nodes than the system tolerates.
-    pub(super) fn unpromised(&self, seed: u64) -> Option<String> {
+    pub(super) fn why_no_guarantee(&self, seed: u64) -> Option<String> {
         let is_byzantine = self.config.nemesis.contains(&Nemesis::Traitor);
         let nodes = self.generate(seed).0.nodes;
         is_byzantine.then(|| unpromised(self.system.system, self.traitors(nodes).into(), nodes.into()))?
@@ -293,7 +293,7 @@ impl Campaign {
         } = check(
             recording,
             client_config,
-            self.wanted.claim,
+            self.fixed.claim,
             outcome.failure.is_none(),
         );
         let failure = match (&outcome.failure, verdict) {
@@ -319,7 +319,7 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
     let next = AtomicU64::new(seeds.start);
     let stop = AtomicBool::new(false);
     let finding = Mutex::new(Finding::default());
-    let guide = campaign.config.look.then(|| Mutex::new(Guide::default()));
+    let guide = campaign.config.observe.then(|| Mutex::new(Guide::default()));
     let workers = campaign.workers();
     record_panics();
     thread::scope(|scope| {
@@ -378,7 +378,7 @@ impl Finding {
     ) {
         self.seeds += 1;
         self.virtual_seconds += outcome.stats.virtual_us as f64 / 1e6;
-        self.answers += outcome.stats.answers;
+        self.responses += outcome.stats.responses;
         self.elections += outcome.stats.elections;
         self.faults += outcome.faults.len() as u64;
         self.trace = outcome.trace.take();
@@ -399,7 +399,7 @@ impl Finding {
         };
         self.failed += 1;
         if self.caught.as_ref().is_none_or(|caught| seed < caught.seed) {
-            self.caught = Some(Caught {
+            self.caught = Some(FailingSeed {
                 seed,
                 failure,
                 outcome,

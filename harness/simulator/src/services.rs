@@ -6,7 +6,7 @@
 
 use splitbrain_consensus::{StateMachine, Version};
 use splitbrain_kv::{self as kv, Kv};
-use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_service::{Command, Query, Registers, Response};
 use splitbrain_znodes::{self as znodes, Znodes};
 
 /// The state machine of a simulated node.
@@ -67,27 +67,27 @@ impl<K: Backend> StateMachine for RegistersIn<K> {
         let answer = match Command::decode(command) {
             Ok(Command::Write { key, value }) => {
                 let version = self.0.put(at, key, None, value);
-                version.map_or(Answer::Malformed, |version| Answer::Written { version })
+                version.map_or(Response::Malformed, |version| Response::Written { version })
             }
             Ok(Command::Cas { key, from, to }) => {
                 match (self.0.put(at, key, Some(from), to), self.0.get(key)) {
-                    (Some(version), _) => Answer::Swapped { version },
-                    (None, Some((found, version))) => Answer::Mismatch { found, version },
-                    (None, None) => Answer::Missing,
+                    (Some(version), _) => Response::Swapped { version },
+                    (None, Some((found, version))) => Response::Mismatch { found, version },
+                    (None, None) => Response::Missing,
                 }
             }
-            Ok(Command::Steps(_)) | Err(_) => Answer::Malformed,
+            Ok(Command::Steps(_)) | Err(_) => Response::Malformed,
         };
         answer.encode()
     }
 
     fn query(&self, query: &[u8]) -> Vec<u8> {
         let Ok(Query::Read { key }) = Query::decode(query) else {
-            return Answer::Malformed.encode();
+            return Response::Malformed.encode();
         };
         let (value, version) = self.0.get(key).unzip();
         let version = version.unwrap_or_default();
-        Answer::Value { value, version }.encode()
+        Response::Value { value, version }.encode()
     }
 
     fn snapshot(&self) -> Vec<u8> {
@@ -129,7 +129,7 @@ impl Backend for Kv {
             key: name(key).into(),
             ..kv::Range::default()
         });
-        let Ok(kv::Told::Range(found)) = self.look(&kv::Query::Do(range)).told else {
+        let Ok(kv::Output::Range(found)) = self.query_decoded(&kv::Query::Do(range)).output else {
             unreachable!("the present revision can always be read")
         };
         let (_, held) = found.kvs.first()?;
@@ -152,8 +152,8 @@ impl Backend for Kv {
             })],
             failure: Vec::new(),
         };
-        let kv::Answer { revision, told } = self.execute(at, &kv::Command::Do(kv::Op::Txn(txn)));
-        matches!(told, Ok(kv::Told::Txn { succeeded: true, .. })).then_some(Version(revision))
+        let kv::Response { revision, output } = self.execute(at, &kv::Command::Do(kv::Op::Txn(txn)));
+        matches!(output, Ok(kv::Output::Txn { succeeded: true, .. })).then_some(Version(revision))
     }
 }
 
@@ -161,8 +161,8 @@ impl Backend for Kv {
 const SESSION: Version = Version(0);
 
 fn znode(tree: &Znodes, key: u64) -> Option<(i64, znodes::Stat)> {
-    match tree.look(&znodes::Query::Data(name(key))).told {
-        Ok(znodes::Told::Data(data, stat)) => Some((number(&data), stat)),
+    match tree.query_decoded(&znodes::Query::Data(name(key))).output {
+        Ok(znodes::Output::Data(data, stat)) => Some((number(&data), stat)),
         _ => None,
     }
 }
@@ -198,11 +198,11 @@ impl Backend for Znodes {
             at_ms: 0,
             steps: vec![step],
         };
-        let Ok(znodes::Told::All(told)) = self.execute(at, &command).told else {
+        let Ok(znodes::Output::All(output)) = self.execute(at, &command).output else {
             return None;
         };
-        match told.first()? {
-            Ok(znodes::Told::Stat(stat) | znodes::Told::Created(_, stat)) => Some(stat.mzxid),
+        match output.first()? {
+            Ok(znodes::Output::Stat(stat) | znodes::Output::Created(_, stat)) => Some(stat.mzxid),
             _ => None,
         }
     }
@@ -225,11 +225,11 @@ mod tests {
             machine.restore(&snapshot).unwrap();
             let read = machine.query(&Query::Read { key: at % 3 }.encode());
             responses.extend(
-                [applied, read].map(|answer| match Answer::decode(&answer).unwrap() {
-                    Answer::Written { .. } | Answer::Swapped { .. } => (None, true),
-                    Answer::Value { value, .. } => (value, true),
-                    Answer::Mismatch { found, .. } => (Some(found), false),
-                    Answer::Missing => (None, false),
+                [applied, read].map(|answer| match Response::decode(&answer).unwrap() {
+                    Response::Written { .. } | Response::Swapped { .. } => (None, true),
+                    Response::Value { value, .. } => (value, true),
+                    Response::Mismatch { found, .. } => (Some(found), false),
+                    Response::Missing => (None, false),
                     other => panic!("{other:?}"),
                 }),
             );

@@ -2,7 +2,7 @@
 
 use splitbrain_checker::history::{History, Op, Outcome};
 use splitbrain_consensus::NodeId;
-use splitbrain_consensus::sim::Blow;
+use splitbrain_consensus::sim::ScriptedFault;
 
 use super::report::{anomaly, what};
 use super::scenario::{Replayer, Scenario};
@@ -63,12 +63,12 @@ fn events(replayer: &Replayer<'_>, scenario: &Scenario, run_result: &RunResult) 
     let nodes = names((1..=scenario.nodes + scenario.observers).map(NodeId));
     let mut events = vec![new_event(0, nodes, "start".to_owned())];
     let era = replayer.campaign.system.system.properties().era;
-    let led = outcome.led.iter();
-    events.extend(led.map(|led| {
+    let elections = outcome.elections.iter();
+    events.extend(elections.map(|election| {
         new_event(
-            led.at_us,
-            led.node.to_string(),
-            format!("leads {era} {}", led.term),
+            election.at_us,
+            election.node.to_string(),
+            format!("leads {era} {}", election.term),
         )
     }));
     for fault in scenario
@@ -76,7 +76,7 @@ fn events(replayer: &Replayer<'_>, scenario: &Scenario, run_result: &RunResult) 
         .iter()
         .filter(|fault| fault.at_us <= outcome.at_us)
     {
-        let (who, what) = describe_fault(&fault.blow);
+        let (who, what) = describe_fault(&fault.fault);
         events.push(TimelineEvent {
             to_us: (fault.lasts_us > 0).then_some(fault.at_us + fault.lasts_us),
             ..new_event(fault.at_us, who, what)
@@ -137,27 +137,27 @@ fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
 }
 
 /// The target of a fault, and its effect.
-fn describe_fault(blow: &Blow) -> (String, String) {
-    match blow {
-        Blow::Crash(node) => (node.to_string(), "loses power".to_owned()),
-        Blow::Pause(node) => (node.to_string(), "is paused".to_owned()),
-        Blow::Hold(node) => (node.to_string(), "has its messages held back".to_owned()),
-        Blow::Lie(node) => (
+fn describe_fault(fault: &ScriptedFault) -> (String, String) {
+    match fault {
+        ScriptedFault::Crash(node) => (node.to_string(), "loses power".to_owned()),
+        ScriptedFault::Pause(node) => (node.to_string(), "is paused".to_owned()),
+        ScriptedFault::Hold(node) => (node.to_string(), "has its messages held back".to_owned()),
+        ScriptedFault::Lie(node) => (
             node.to_string(),
             "sends conflicting messages to other nodes".to_owned(),
         ),
-        Blow::Transfer(node) => (
+        ScriptedFault::Transfer(node) => (
             "leader".to_owned(),
             format!("is asked to transfer leadership to {node}"),
         ),
-        Blow::Members(nodes) => (
+        ScriptedFault::Members(nodes) => (
             "leader".to_owned(),
             format!(
                 "is asked to change the membership to {}",
                 names(nodes.iter().copied())
             ),
         ),
-        Blow::Cut(pairs) => ("network".to_owned(), describe_partition(pairs)),
+        ScriptedFault::Cut(pairs) => ("network".to_owned(), describe_partition(pairs)),
     }
 }
 

@@ -9,8 +9,8 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
+use super::client_config::ClientConfig;
 use super::recording::{Invocation, Recording};
-use super::workbench::ClientConfig;
 use crate::check::claim_checker::{Context, Finding};
 use crate::check::claims::groups;
 use crate::check::{JudgeOptions, RunHistory};

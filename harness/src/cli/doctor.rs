@@ -115,18 +115,18 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
 }
 
 fn checks(probe: &Probe) -> Vec<Check> {
-    let world = match &probe.world {
+    let world = match &probe.sandbox {
         Ok(()) if probe.user_namespace => Ok("a sandbox was created in a user namespace".to_owned()),
         Ok(()) => Ok("a sandbox was created".to_owned()),
-        Err(error) => Err((error.to_string(), error.mend())),
+        Err(error) => Err((error.to_string(), error.fix())),
     };
     let fault = |kind: FaultKind| {
-        if probe.world.is_err() {
+        if probe.sandbox.is_err() {
             return Err(("there is no sandbox".to_owned(), None));
         }
         let needs = kind.needs();
-        match needs.iter().find_map(|facility| probe.lacks(*facility)) {
-            Some(error) => Err((error.to_string(), error.mend())),
+        match needs.iter().find_map(|facility| probe.unavailable(*facility)) {
+            Some(error) => Err((error.to_string(), error.fix())),
             None if kind.strikes_clocks() => {
                 Ok("the bundled systems support clock skew; no privileges are needed".to_owned())
             }
@@ -140,7 +140,10 @@ fn checks(probe: &Probe) -> Vec<Check> {
                 Ok("signaling the user's own processes needs no privileges".to_owned())
             }
             None => {
-                let shown: Vec<&str> = needs.iter().map(|facility| facility.shown()).collect();
+                let shown: Vec<&str> = needs
+                    .iter()
+                    .map(|facility| facility.probe_description())
+                    .collect();
                 Ok(shown.join("; "))
             }
         }
@@ -182,7 +185,7 @@ fn clock_check() -> Check {
 
 fn image_checks(probe: &Probe) -> Vec<Check> {
     let ids = match probe.user_namespace {
-        true => SubordinateIds::find().and_then(|ids| ids.try_out()),
+        true => SubordinateIds::find().and_then(|ids| ids.probe()),
         false => Ok(()),
     };
     let engine = ["docker", "podman", "skopeo"]
@@ -313,8 +316,8 @@ fn grouped<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<(&'a str,
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::disk::DiskError;
-    use splitbrain_nemesis::facility::Facility;
     use splitbrain_nemesis::firewall::FirewallError;
+    use splitbrain_nemesis::host_feature::HostFeature;
     use splitbrain_nemesis::sandbox::SandboxError;
 
     use super::*;
@@ -328,10 +331,10 @@ mod tests {
     fn without_iptables_what_needs_it_is_impossible_and_the_mend_is_said() {
         let probe = Probe {
             user_namespace: true,
-            world: Ok(()),
-            lacking: Facility::ALL
+            sandbox: Ok(()),
+            missing: HostFeature::ALL
                 .map(|facility| match facility {
-                    Facility::Disks => (facility, DiskError::Missing.into()),
+                    HostFeature::Disks => (facility, DiskError::Missing.into()),
                     _ => (facility, FirewallError::Missing("iptables-restore").into()),
                 })
                 .into(),
@@ -399,8 +402,8 @@ mod tests {
     fn without_a_sandbox_nothing_is_possible_and_only_it_needs_mending() {
         let probe = Probe {
             user_namespace: true,
-            world: Err(SandboxError::UserNamespacesOff),
-            lacking: Vec::new(),
+            sandbox: Err(SandboxError::UserNamespacesOff),
+            missing: Vec::new(),
         };
         assert!(possible(&probe).iter().all(|(_, possible)| !possible));
         let mends = checks(&probe).into_iter().filter_map(|check| check.mend);

@@ -181,7 +181,7 @@ fn named(found: ObjectOrders, ops: &mut [CheckedOp]) -> CheckedOrders {
         end: match found.end {
             OrdersEnd::Linearizable => CheckedEnd::Linearizable,
             OrdersEnd::Stuck(op) => CheckedEnd::Stuck(op),
-            OrdersEnd::Spent(spent) => CheckedEnd::Unknown(format!("not found: {spent}")),
+            OrdersEnd::LimitExceeded(spent) => CheckedEnd::Unknown(format!("not found: {spent}")),
         },
         orders: (found.orders.into_iter())
             .map(|found| (found.order, found.state))

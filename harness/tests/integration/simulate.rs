@@ -26,7 +26,7 @@ fn clean_seeds_break_nothing() {
         assert!(finding.caught.is_none(), "{system}: {:#?}", finding.caught);
         assert_eq!(finding.without_verdict, None);
         assert_eq!(finding.seeds, 10);
-        assert!(finding.answers > 3_000 && finding.faults > 100, "{finding:?}");
+        assert!(finding.responses > 3_000 && finding.faults > 100, "{finding:?}");
     }
 }
 

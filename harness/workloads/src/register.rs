@@ -105,7 +105,7 @@ impl Register {
             },
         };
         self.live[slot].requests += 1;
-        self.replace_if_spent(slot);
+        self.replace_if_exhausted(slot);
         Request { key, action }
     }
 
@@ -132,7 +132,7 @@ impl Register {
         Value(self.next_value - 1)
     }
 
-    fn replace_if_spent(&mut self, slot: usize) {
+    fn replace_if_exhausted(&mut self, slot: usize) {
         if self.live[slot].requests >= self.mix.ops_per_key {
             let LiveKey { key, seen, .. } = self.live[slot];
             self.slot_of.remove(&key);

@@ -26,7 +26,7 @@ use crate::events::{Fired, LogFollower};
 use crate::faults::minority_corruption::revert_and_restart;
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError};
+use crate::process::{NodeState, ProcessError, UnexpectedExit};
 use crate::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault, Trigger};
 
 /// The interval at which nodes are polled between faults.
@@ -80,7 +80,7 @@ pub enum Event {
         /// When the exit was noticed.
         time_ns: u64,
         /// The exit status and last log lines.
-        death: Death,
+        death: UnexpectedExit,
     },
 }
 
@@ -257,7 +257,7 @@ struct Conductor<'a> {
     stop: &'a StopRequest,
     sink: &'a mut dyn FnMut(Event),
     parts: Vec<Part<'a>>,
-    deaths: Vec<Death>,
+    deaths: Vec<UnexpectedExit>,
     /// When the nodes were last polled.
     watched: Option<Instant>,
     /// The nodes of the fault that was due last; `None` if it was skipped.

@@ -1,7 +1,7 @@
 //! Which exits of a node a disk fault explains.
 
 use super::Disk;
-use crate::process::{Cause, Death, ExitClass, LogMark};
+use crate::process::{Cause, ExitClass, LogMark, UnexpectedExit};
 
 /// Extends the excuse of a healed fault until it is dropped.
 pub(crate) struct GracePeriod(Disk);
@@ -37,11 +37,11 @@ impl Disk {
     /// Whether a fault of this disk may account for an exit. That requires a disk that is corrupted or has rejected
     /// requests. The message of the exit must name that error, or be no crash report and come with a nonzero status.
     #[must_use]
-    pub fn explains_exit(&self, exit: &Death) -> bool {
+    pub fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
         self.classify(exit).is_some()
     }
 
-    pub(crate) fn classify(&self, exit: &Death) -> Option<ExitClass> {
+    pub(crate) fn classify(&self, exit: &UnexpectedExit) -> Option<ExitClass> {
         let state = self.state();
         let has_rejected = state.refusal.is_some() && state.refused > 0 || state.grace_periods > 0;
         let (is_corrupted, mark) = (state.corrupted, state.logs.clone());

@@ -115,7 +115,7 @@ pub enum DiskError {
 impl DiskError {
     /// A one-line fix, if there is one.
     #[must_use]
-    pub fn mend(&self) -> Option<&'static str> {
+    pub fn fix(&self) -> Option<&'static str> {
         match self {
             Self::Missing => Some("sudo modprobe fuse"),
             Self::Unusable(_) => {

@@ -22,7 +22,7 @@ use super::aim::Aim;
 use super::{Arena, Effects, Evidence, Fault, FaultError, right_clock};
 use crate::conductor::StopRequest;
 use crate::node::Node;
-use crate::process::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading, NodeState};
+use crate::process::{Bounds, ClockClaim, ClockCommand, ClockControl, ClockReading, NodeState};
 use crate::rng;
 
 /// The timeout of a clock command. A loaded node may be slow to respond.
@@ -241,21 +241,21 @@ impl Fault for Clock {
                 NodeState::Down | NodeState::Died(_) => (false, NO_PATIENCE),
             };
             let order = match self.bend {
-                Bend::Rate(_) => ClockOrder::Rate(1.0),
-                Bend::Strobe if struck.ahead => ClockOrder::Jump(-STROBE_US),
-                Bend::Jump(micros) if struck.control.as_virtual().is_some() => ClockOrder::Jump(-micros),
+                Bend::Rate(_) => ClockCommand::Rate(1.0),
+                Bend::Strobe if struck.ahead => ClockCommand::Jump(-STROBE_US),
+                Bend::Jump(micros) if struck.control.as_virtual().is_some() => ClockCommand::Jump(-micros),
                 Bend::Strobe | Bend::Jump(_) => continue,
             };
             if is_same {
                 // Later readings show whether it was executed.
-                let _ = struck.control.order(order, patience);
+                let _ = struck.control.execute(order, patience);
                 struck.ahead = false;
             }
         }
         if let Bend::Rate(_) = self.bend {
             for (node, _) in &self.refused {
                 // A command that timed out may still have been executed.
-                let _ = control(arena, *node)?.order(ClockOrder::Rate(1.0), PATIENCE);
+                let _ = control(arena, *node)?.execute(ClockCommand::Rate(1.0), PATIENCE);
             }
         }
         Ok(())
@@ -300,11 +300,11 @@ impl Struck {
     fn bend(node: Node, control: ClockControl, bend: Bend) -> io::Result<Self> {
         let before = reading_of_running(&control)?;
         let order = match bend {
-            Bend::Rate(rate) => ClockOrder::Rate(rate),
-            Bend::Jump(micros) => ClockOrder::Jump(micros),
-            Bend::Strobe => ClockOrder::Jump(STROBE_US),
+            Bend::Rate(rate) => ClockCommand::Rate(rate),
+            Bend::Jump(micros) => ClockCommand::Jump(micros),
+            Bend::Strobe => ClockCommand::Jump(STROBE_US),
         };
-        let bent = control.order(order, PATIENCE)?;
+        let bent = control.execute(order, PATIENCE)?;
         Ok(Self {
             node,
             control,
@@ -356,14 +356,14 @@ impl Struck {
         self.note_seen(Bend::Strobe);
         let micros = if self.ahead { -STROBE_US } else { STROBE_US };
         // The readings show whether the command was late, or reached another process.
-        let _ = self.control.order(ClockOrder::Jump(micros), PATIENCE);
+        let _ = self.control.execute(ClockCommand::Jump(micros), PATIENCE);
         self.ahead = !self.ahead;
     }
 
     fn read(&mut self, bend: Bend, patience: Duration) {
         self.note_seen(bend);
         // A clock that is unreadable now, such as that of a paused node, may be readable later.
-        if let Ok(reading) = self.control.order(ClockOrder::Show, patience)
+        if let Ok(reading) = self.control.execute(ClockCommand::Show, patience)
             && reading.pid == self.bent.pid
         {
             self.readings.push(reading);
@@ -399,11 +399,11 @@ impl Struck {
             // Ahead at some time, and not at another.
             let most = gains
                 .iter()
-                .map(|(gained, _)| gained.least_us)
+                .map(|(gained, _)| gained.min_us)
                 .fold(f64::MIN, f64::max);
             let least = gains
                 .iter()
-                .map(|(gained, _)| gained.most_us)
+                .map(|(gained, _)| gained.max_us)
                 .fold(f64::MAX, f64::min);
             let sentence = format!(
                 "the clock of {node} was {:.1} ms ahead at one point and {:.1} ms at another, in {} readings",
@@ -414,24 +414,24 @@ impl Struck {
             return evidence.add(most - least > SHOWN_US, sentence);
         }
         for (gained, expected) in &gains {
-            let contradicts = gained.most_us < expected.least_us - SLACK_US
-                || gained.least_us > expected.most_us + SLACK_US;
+            let contradicts =
+                gained.max_us < expected.min_us - SLACK_US || gained.min_us > expected.max_us + SLACK_US;
             if contradicts {
                 let sentence = format!(
                     "the clock of {node} gained {:.1} to {:.1} ms, expected {:.1} to {:.1} ms",
-                    ms(gained.least_us),
-                    ms(gained.most_us),
-                    ms(expected.least_us),
-                    ms(expected.most_us)
+                    ms(gained.min_us),
+                    ms(gained.max_us),
+                    ms(expected.min_us),
+                    ms(expected.max_us)
                 );
                 return evidence.add(false, sentence);
             }
         }
-        let distance = |(gained, _): &(Bounds, Bounds)| gained.least_us.max(-gained.most_us);
+        let distance = |(gained, _): &(Bounds, Bounds)| gained.min_us.max(-gained.max_us);
         let furthest = gains.iter().max_by(|a, b| distance(a).total_cmp(&distance(b)));
         let Some(furthest) = furthest else { return };
         let (gained, _) = furthest;
-        let verb = if gained.least_us > 0.0 { "gained" } else { "lost" };
+        let verb = if gained.min_us > 0.0 { "gained" } else { "lost" };
         let sentence = format!(
             "the clock of {node} {verb} at least {:.1} ms, based on {} readings",
             ms(distance(furthest)),
@@ -449,8 +449,8 @@ impl Struck {
         let gain_us = |after_us| bend.gain_us(after_us, self.control.can_go_backward());
         let (a, b) = (gain_us(soonest), gain_us(latest));
         Bounds {
-            least_us: a.min(b),
-            most_us: a.max(b),
+            min_us: a.min(b),
+            max_us: a.max(b),
         }
     }
 }
@@ -467,7 +467,7 @@ fn virtual_jump_us(seed: u64) -> i64 {
 fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        match control.order(ClockOrder::Show, PATIENCE) {
+        match control.execute(ClockCommand::Show, PATIENCE) {
             Err(error)
                 if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound)
                     && Instant::now() < deadline =>
@@ -486,8 +486,8 @@ fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
     let mut before = first_reading(control)?;
     while !control.can_go_backward() && Instant::now() < deadline {
         thread::sleep(LISTEN_POLL);
-        let reading = control.order(ClockOrder::Show, PATIENCE)?;
-        if reading.gained_since(&before).most_us > -SLACK_US {
+        let reading = control.execute(ClockCommand::Show, PATIENCE)?;
+        if reading.gained_since(&before).max_us > -SLACK_US {
             return Ok(reading);
         }
         before = reading;

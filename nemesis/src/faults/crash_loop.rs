@@ -14,7 +14,7 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError};
+use crate::process::{NodeState, ProcessError, UnexpectedExit};
 use crate::rng;
 use crate::schedule::ScheduledFault;
 
@@ -34,7 +34,7 @@ pub(super) struct CrashLoop {
     aim: Aim,
     rng: ChaCha8Rng,
     loops: Vec<Loop>,
-    died: Vec<Death>,
+    died: Vec<UnexpectedExit>,
 }
 
 struct Loop {

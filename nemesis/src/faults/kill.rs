@@ -6,14 +6,14 @@
 use super::aim::Aim;
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::node::Node;
-use crate::process::{Death, Killed, NodeState, ProcessError};
+use crate::process::{Killed, NodeState, ProcessError, UnexpectedExit};
 
 /// A kill.
 pub(super) struct Kill {
     aim: Aim,
     killed: Vec<(Node, Killed)>,
     /// The chosen nodes that crashed before the signal.
-    too_late: Vec<Death>,
+    too_late: Vec<UnexpectedExit>,
     /// The number of files that were erased.
     erased: Option<usize>,
 }

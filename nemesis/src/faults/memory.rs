@@ -15,7 +15,7 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Cause, Death, LATE_EXIT, LogMark, Memory, NodeState, ProcessError};
+use crate::process::{Cause, LATE_EXIT, LogMark, Memory, NodeState, ProcessError, UnexpectedExit};
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const LAST_GASP: Duration = Duration::from_millis(50);
@@ -29,7 +29,7 @@ pub(super) struct NoMemory {
     struck: Vec<(Node, u32)>,
     healed: Vec<(Node, u32)>,
     /// The chosen nodes that crashed before the injection.
-    too_late: Vec<Death>,
+    too_late: Vec<UnexpectedExit>,
     /// The end of each chosen node's logs at the injection.
     logs: Vec<(Node, LogMark)>,
     /// The healed processes that may still exit, each with its deadline.
@@ -265,6 +265,6 @@ impl Fault for NoMemory {
 }
 
 /// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
-fn must_restart(arena: Arena<'_>, death: &Death, pid: u32) -> bool {
+fn must_restart(arena: Arena<'_>, death: &UnexpectedExit, pid: u32) -> bool {
     death.is_out_of_memory() || death.pid == pid && arena.nodes.is_exit_explained(death)
 }

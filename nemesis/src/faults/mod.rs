@@ -71,7 +71,7 @@ use crate::impair::ImpairError;
 use crate::membership::Membership;
 use crate::network::Network;
 use crate::node::{Node, NodeSet};
-use crate::process::{Death, LogMark, NodeState, Nodes, ProcessError};
+use crate::process::{LogMark, NodeState, Nodes, ProcessError, UnexpectedExit};
 use crate::schedule::{
     ClockVariant, DRIFT, DriftVariant, FaultVariant, FileCorruption, Moments, ScheduledFault,
 };
@@ -177,9 +177,9 @@ impl Evidence {
     }
 
     /// Adds a process exit. It supports the fault if a disk or memory fault explains it, and contradicts it otherwise.
-    fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &Death) {
+    fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &UnexpectedExit) {
         match arena.nodes.is_exit_explained(death) {
-            true => self.sentences.push(format!("{when}, {}", death.in_short())),
+            true => self.sentences.push(format!("{when}, {}", death.summary())),
             false => self.objections.push(format!("{when}, {death}")),
         }
     }

@@ -7,14 +7,14 @@
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError, ThreadStates};
+use crate::process::{NodeState, ProcessError, ThreadStates, UnexpectedExit};
 
 /// A pause.
 pub(super) struct Pause {
     aim: Aim,
     paused: Vec<(Node, ThreadStates)>,
     /// The chosen nodes that crashed before the signal.
-    too_late: Vec<Death>,
+    too_late: Vec<UnexpectedExit>,
     /// The nodes that `stop` resumed.
     resumed: Vec<Node>,
 }

@@ -14,7 +14,7 @@ use super::aim::Aim;
 use super::{Arena, Effects, Evidence, Fault, FaultError, disk, require_disks};
 use crate::disk::{GracePeriod, Refusal};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError};
+use crate::process::{NodeState, ProcessError, UnexpectedExit};
 
 /// How long a node has to exit or to make progress after its disk is healed.
 const GRACE: Duration = Duration::from_secs(2);
@@ -166,7 +166,7 @@ impl Refusing {
     }
 
     /// Handles an exit in the grace period.
-    fn handle_exit(&mut self, arena: Arena<'_>, death: &Death) -> Result<(), FaultError> {
+    fn handle_exit(&mut self, arena: Arena<'_>, death: &UnexpectedExit) -> Result<(), FaultError> {
         let disk = disk(arena, death.node)?;
         // `corrupt-file` restarts the node when it has restored the file.
         if disk.is_corrupted() {

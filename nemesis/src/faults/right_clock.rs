@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::clock::{PATIENCE, control};
 use super::{Arena, FaultError};
 use crate::node::Node;
-use crate::process::{ClockControl, ClockOrder, ClockReading, NodeState};
+use crate::process::{ClockCommand, ClockControl, ClockReading, NodeState};
 
 /// The rates that count as correct, given the precision of a short measurement.
 const RIGHT: RangeInclusive<f64> = 0.98..=1.02;
@@ -42,10 +42,7 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
     let (first, last) = both.map_err(|error| format!("its clock could not be read: {error}"))?;
     let passed_us = last.sent.saturating_duration_since(first.received).as_secs_f64() * 1e6;
     let gained = last.gained_since(&first);
-    let rates = (
-        1.0 + gained.least_us / passed_us,
-        1.0 + gained.most_us / passed_us,
-    );
+    let rates = (1.0 + gained.min_us / passed_us, 1.0 + gained.max_us / passed_us);
     let text = format!(
         "its clock ran at {:.3} to {:.3} times the correct rate",
         rates.0, rates.1
@@ -61,12 +58,12 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
 /// synchronization", 1989). A process that another fault stops periodically is running just after it has responded.
 fn sharp_reading(control: &ClockControl) -> io::Result<ClockReading> {
     let took = |reading: &ClockReading| reading.received.saturating_duration_since(reading.sent);
-    let mut sharpest = control.order(ClockOrder::Show, PATIENCE)?;
+    let mut sharpest = control.execute(ClockCommand::Show, PATIENCE)?;
     for _ in 1..SHARP_TRIES {
         if took(&sharpest) <= SHARP {
             break;
         }
-        let reading = control.order(ClockOrder::Show, PATIENCE)?;
+        let reading = control.execute(ClockCommand::Show, PATIENCE)?;
         if took(&reading) < took(&sharpest) {
             sharpest = reading;
         }

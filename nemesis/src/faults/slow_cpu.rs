@@ -14,7 +14,7 @@ use splitbrain_clock::real;
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError, ThreadStates, Throttle, Throttled};
+use crate::process::{NodeState, ProcessError, ThreadStates, Throttle, Throttled, UnexpectedExit};
 
 /// The tolerance of the kernel's CPU time accounting, which is a few ticks.
 const TICKS: Duration = Duration::from_millis(50);
@@ -30,7 +30,7 @@ pub(super) struct SlowCpu {
     /// The results of the throttles that `stop` ended.
     ended: Vec<(Node, Throttled)>,
     /// The chosen nodes that crashed before the injection.
-    too_late: Vec<Death>,
+    too_late: Vec<UnexpectedExit>,
 }
 
 impl SlowCpu {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::aim::Aim;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Death, NodeState, ProcessError};
+use crate::process::{NodeState, ProcessError, UnexpectedExit};
 use crate::schedule::ScheduledFault;
 
 /// The longest grace period. Supervisors allow more (90 s, 30 s), for systems with more work to finish.
@@ -23,7 +23,7 @@ pub(super) struct Terminate {
     grace: Duration,
     ended: Vec<(Node, Ended)>,
     /// The chosen nodes that crashed, before the signal or because of it.
-    died: Vec<Death>,
+    died: Vec<UnexpectedExit>,
 }
 
 struct Ended {
@@ -31,7 +31,7 @@ struct Ended {
     /// The time from the signal to the exit, or `None` if it was killed.
     after: Option<Duration>,
     /// Its exit, if a disk fault explains it.
-    died: Option<Death>,
+    died: Option<UnexpectedExit>,
 }
 
 impl Ended {
@@ -135,7 +135,7 @@ impl Fault for Terminate {
             if let Some(death) = died {
                 evidence
                     .sentences
-                    .push(format!("after SIGTERM, {}", death.in_short()));
+                    .push(format!("after SIGTERM, {}", death.summary()));
             } else if arena.nodes.state(*node)? != NodeState::Down {
                 evidence.add(false, format!("{node} did not stay down"));
             }

@@ -13,8 +13,8 @@
 //! directions.
 
 mod blocked;
+pub mod capture;
 mod client_links;
-pub mod ear;
 mod links;
 pub(crate) mod loopback;
 mod namespace;

@@ -52,7 +52,7 @@ impl Drop for ClockClaim {
 
 /// A command for a clock.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum ClockOrder {
+pub enum ClockCommand {
     /// Only reads the clock.
     Show,
     /// Steps the clock forward or back by this many microseconds. A monotonic clock freezes for that long instead of
@@ -62,7 +62,7 @@ pub enum ClockOrder {
     Rate(f64),
 }
 
-impl fmt::Display for ClockOrder {
+impl fmt::Display for ClockCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Show => f.write_str("show"),
@@ -89,9 +89,9 @@ pub struct ClockReading {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bounds {
     /// The lower bound.
-    pub least_us: f64,
+    pub min_us: f64,
     /// The upper bound.
-    pub most_us: f64,
+    pub max_us: f64,
 }
 
 impl ClockReading {
@@ -104,8 +104,8 @@ impl ClockReading {
         let shortest = self.sent.saturating_duration_since(earlier.received);
         // Both readings are truncated to whole microseconds.
         Bounds {
-            least_us: elapsed_us - micros(longest) - 1.0,
-            most_us: elapsed_us - micros(shortest) + 1.0,
+            min_us: elapsed_us - micros(longest) - 1.0,
+            max_us: elapsed_us - micros(shortest) + 1.0,
         }
     }
 }
@@ -188,11 +188,11 @@ impl ClockControl {
     ///
     /// # Errors
     /// If the node cannot be reached, does not respond within `timeout`, or rejects the command.
-    pub fn order(&self, order: ClockOrder, timeout: Duration) -> io::Result<ClockReading> {
+    pub fn execute(&self, order: ClockCommand, timeout: Duration) -> io::Result<ClockReading> {
         let socket = match &self.mechanism {
             Mechanism::Socket(socket) => socket,
-            Mechanism::Preload(clock) => return clock.order(order),
-            Mechanism::Virtual(clock) => return Ok(virtual_clock::order(clock, order)),
+            Mechanism::Preload(clock) => return clock.execute(order),
+            Mechanism::Virtual(clock) => return Ok(virtual_clock::execute(clock, order)),
         };
         let Response {
             pid,
@@ -276,9 +276,9 @@ mod tests {
             time_us,
         };
         let gained = reading(100, 103, 600_000).gained_since(&reading(0, 2, 0));
-        assert!((gained.least_us - (600_000.0 - 103_000.0 - 1.0)).abs() < 0.01);
-        assert!((gained.most_us - (600_000.0 - 98_000.0 + 1.0)).abs() < 0.01);
+        assert!((gained.min_us - (600_000.0 - 103_000.0 - 1.0)).abs() < 0.01);
+        assert!((gained.max_us - (600_000.0 - 98_000.0 + 1.0)).abs() < 0.01);
         let lost = reading(100, 100, 92_000).gained_since(&reading(0, 0, 0));
-        assert!(lost.most_us < -7_990.0 && lost.least_us > -8_010.0);
+        assert!(lost.max_us < -7_990.0 && lost.min_us > -8_010.0);
     }
 }

@@ -26,7 +26,7 @@ use splitbrain_clock::real;
 
 use super::group::{Group, network_of};
 use super::threads;
-use super::unexpected_exit::how_it_ended;
+use super::unexpected_exit::describe_exit_status;
 
 /// Signals that report a program error.
 const PROGRAM_ERRORS: [i32; 7] = [
@@ -84,7 +84,9 @@ impl Exited {
 
 impl fmt::Display for Exited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let how = self.status.map_or_else(|| "exited".to_owned(), how_it_ended);
+        let how = self
+            .status
+            .map_or_else(|| "exited".to_owned(), describe_exit_status);
         write!(f, "{} {how}", self.name)
     }
 }

@@ -11,7 +11,7 @@ use regex_lite::Regex;
 
 use super::message::Message;
 use super::output::Position;
-use super::{Cause, Death, NodeProcess, is_program_error, reason_for_exit};
+use super::{Cause, NodeProcess, UnexpectedExit, is_program_error, reason_for_exit};
 use crate::data::DataDirectory;
 use crate::disk::Disk;
 
@@ -33,7 +33,7 @@ pub enum ExitClass {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedExit {
     /// The first one.
-    pub death: Death,
+    pub exit: UnexpectedExit,
     /// Why it is not a crash.
     pub class: ExitClass,
     /// How many there were.
@@ -57,7 +57,7 @@ pub struct SupervisedExit {
 
 impl SupervisedExit {
     /// Whether the restart policy may account for it.
-    pub(super) fn is_restartable(&self, exit: &Death) -> bool {
+    pub(super) fn is_restartable(&self, exit: &UnexpectedExit) -> bool {
         self.status.code().is_some()
             && (self.is_failed_start || !exit.message(&exit.last_lines).is_crash_report)
     }
@@ -112,7 +112,7 @@ pub(super) struct Explanation {
 
 impl Explanation {
     /// Of an undeclared exit, given the FUSE disk and the data directory of its node.
-    pub(super) fn of(exit: &Death, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
+    pub(super) fn of(exit: &UnexpectedExit, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
         let is_corrupted = data.is_some_and(DataDirectory::is_corrupted);
         let names_error = exit.is_out_of_memory()
             || is_corrupted && Cause::Corruption.is_named_by(&exit.message(&exit.last_lines));
@@ -157,8 +157,8 @@ impl Exits {
     }
 
     /// Whether a pattern matches a line of the message, or the description of the status.
-    fn declares(&self, exit: &Death) -> bool {
-        let (message, ending) = (exit.message(&exit.last_lines), exit.ending());
+    fn declares(&self, exit: &UnexpectedExit) -> bool {
+        let (message, ending) = (exit.message(&exit.last_lines), exit.describe_status());
         // A server may log a declared condition, and then crash while it handles it.
         let lines = message
             .lines
@@ -168,17 +168,17 @@ impl Exits {
         lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
     }
 
-    pub(super) fn record(&mut self, exit: &Death, class: ExitClass) {
-        let words = |exit: &Death| {
+    pub(super) fn record(&mut self, exit: &UnexpectedExit, class: ExitClass) {
+        let words = |exit: &UnexpectedExit| {
             let reason = reason_for_exit(&exit.last_lines).unwrap_or_default();
             (exit.status, reason.replace(|c: char| c.is_ascii_digit(), ""))
         };
         let is_full = self.recorded.len() >= DISTINCT_MAX;
         let mut earlier = self.recorded.iter_mut();
-        match earlier.rfind(|it| it.class == class && (is_full || words(&it.death) == words(exit))) {
+        match earlier.rfind(|it| it.class == class && (is_full || words(&it.exit) == words(exit))) {
             Some(same) => same.count += 1,
             None => self.recorded.push(RecordedExit {
-                death: exit.clone(),
+                exit: exit.clone(),
                 class,
                 count: 1,
             }),
@@ -186,7 +186,7 @@ impl Exits {
     }
 }
 
-impl Death {
+impl UnexpectedExit {
     /// Its message, given the `recent` lines of its logs.
     pub(crate) fn message<'a>(&'a self, recent: &'a [String]) -> Message<'a> {
         Message::of(self.status, &self.last_lines, recent)
@@ -202,7 +202,7 @@ impl NodeProcess {
     }
 
     /// Determines what accounts for an exit, and stores the result.
-    pub(super) fn explain(&mut self, exit: &Death) -> Explanation {
+    pub(super) fn explain(&mut self, exit: &UnexpectedExit) -> Explanation {
         let explanation = Explanation {
             is_declared: self.exits.declares(exit),
             ..Explanation::of(exit, self.disk.as_ref(), self.data.as_ref())
@@ -217,8 +217,8 @@ mod tests {
     use super::*;
     use crate::node::Node;
 
-    fn unexpected_exit(code: i32, output: &str) -> Death {
-        Death {
+    fn unexpected_exit(code: i32, output: &str) -> UnexpectedExit {
+        UnexpectedExit {
             node: Node(1),
             pid: 7,
             program: None,

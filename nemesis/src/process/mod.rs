@@ -35,7 +35,7 @@ use std::time::{Duration, Instant};
 
 pub use byzantine::ByzantineStatus;
 pub(crate) use cause::Cause;
-pub use clock::{Bounds, ClockClaim, ClockControl, ClockOrder, ClockReading};
+pub use clock::{Bounds, ClockClaim, ClockCommand, ClockControl, ClockReading};
 pub use descendants::Exited;
 pub use exits::{ExitClass, RecordedExit, SupervisedExit};
 pub(crate) use log_mark::{LogMark, matches_log};
@@ -47,7 +47,7 @@ pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
 pub use threads::cpu_ticks;
 pub use throttle::{Throttle, Throttled};
-pub use unexpected_exit::{Death, how_it_ended, reported_signal};
+pub use unexpected_exit::{UnexpectedExit, describe_exit_status, reported_signal};
 
 use crate::data::DataDirectory;
 use crate::disk::Disk;
@@ -81,7 +81,7 @@ pub enum ProcessError {
     NotRunning(Node),
     /// The node had already exited unexpectedly.
     #[error("{0}")]
-    Died(Box<Death>),
+    Died(Box<UnexpectedExit>),
     /// The node did not react to a signal in time.
     #[error("{node} was not {state} within {} s of the signal", SIGNAL_TIMEOUT.as_secs())]
     Late {
@@ -141,7 +141,7 @@ pub enum NodeState {
         pid: u32,
     },
     /// Exited unexpectedly.
-    Died(Death),
+    Died(UnexpectedExit),
 }
 
 /// The log files of a node. Output is appended, so they cover all of its incarnations.
@@ -166,7 +166,7 @@ enum State {
         /// exit after the fault.
         denied: Vec<Limit>,
     },
-    Died(Death),
+    Died(UnexpectedExit),
 }
 
 /// The process of one node. Dropping it kills the process.

@@ -5,8 +5,8 @@ use std::sync::{Mutex, PoisonError};
 
 use super::exits::Explanation;
 use super::{
-    ClockControl, Death, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError,
-    RecordedExit, ThreadStates, Throttle,
+    ClockControl, Exited, Killed, LogFiles, Memory, NodeProcess, NodeState, ProcessError, RecordedExit,
+    ThreadStates, Throttle, UnexpectedExit,
 };
 use crate::data::DataDirectory;
 use crate::disk::Disk;
@@ -100,7 +100,7 @@ pub trait Nodes: Sync {
     }
 
     /// Whether an exit is declared, or a fault may account for it. The node is then restarted, if possible.
-    fn is_exit_explained(&self, exit: &Death) -> bool {
+    fn is_exit_explained(&self, exit: &UnexpectedExit) -> bool {
         let (disk, data) = (self.disk(exit.node), self.data(exit.node));
         Explanation::of(exit, disk.as_ref(), data.as_ref())
             .class()
@@ -195,7 +195,7 @@ impl NodeProcesses {
 
     /// Kills every running node. Returns the earlier unexpected exits, and the first failure to kill a node. It
     /// continues after a failure.
-    pub fn kill_all(&self) -> (Vec<Death>, Result<(), ProcessError>) {
+    pub fn kill_all(&self) -> (Vec<UnexpectedExit>, Result<(), ProcessError>) {
         let mut deaths = Vec::new();
         let mut killed = Ok(());
         for node in self.nodes() {
@@ -213,7 +213,7 @@ impl NodeProcesses {
     ///
     /// # Errors
     /// If a system call fails.
-    pub fn deaths(&self) -> Result<Vec<Death>, ProcessError> {
+    pub fn unexpected_exits(&self) -> Result<Vec<UnexpectedExit>, ProcessError> {
         let mut deaths = Vec::new();
         for node in self.nodes() {
             if let NodeState::Died(exit) = self.state(node)? {
@@ -225,12 +225,12 @@ impl NodeProcesses {
     }
 
     /// Whether a node may remain down after this exit. After a disk or memory fault, it must have been restarted.
-    fn is_expected(&self, exit: &Death) -> bool {
+    fn is_expected(&self, exit: &UnexpectedExit) -> bool {
         let explanation = self.explanation(exit);
         explanation.is_corrupted || explanation.is_declared
     }
 
-    fn explanation(&self, exit: &Death) -> Explanation {
+    fn explanation(&self, exit: &UnexpectedExit) -> Explanation {
         let stored = self.with(exit.node, |it| Ok(it.exits.explanations.get(&exit.pid).copied()));
         stored.ok().flatten().unwrap_or_default()
     }
@@ -369,7 +369,7 @@ impl Nodes for NodeProcesses {
             .flatten()
     }
 
-    fn is_exit_explained(&self, exit: &Death) -> bool {
+    fn is_exit_explained(&self, exit: &UnexpectedExit) -> bool {
         self.explanation(exit).class().is_some()
     }
 

@@ -15,7 +15,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::{fs, str};
 
-use super::clock::{ClockOrder, ClockReading};
+use super::clock::{ClockCommand, ClockReading};
 
 /// The file name of the library's thread-safe variant.
 const LIBRARY: &str = "libfaketimeMT.so.1";
@@ -128,12 +128,12 @@ impl PreloadedClock {
         self.pid.store(pid, Ordering::Relaxed);
     }
 
-    pub(super) fn order(self: &Arc<Self>, order: ClockOrder) -> io::Result<ClockReading> {
+    pub(super) fn execute(self: &Arc<Self>, order: ClockCommand) -> io::Result<ClockReading> {
         let sent = Instant::now();
         match order {
-            ClockOrder::Show => return self.read(),
-            ClockOrder::Jump(micros) => self.change_skew(|skew| skew.offset_us += micros as f64)?,
-            ClockOrder::Rate(rate) => {
+            ClockCommand::Show => return self.read(),
+            ClockCommand::Jump(micros) => self.change_skew(|skew| skew.offset_us += micros as f64)?,
+            ClockCommand::Rate(rate) => {
                 let drifted = self.change_skew(|skew| std::mem::replace(&mut skew.rate, rate) != 1.0)?;
                 if rate != 1.0 && !drifted {
                     let clock = Arc::downgrade(self);
@@ -257,15 +257,15 @@ mod tests {
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         assert!(offset_seconds(&mut lines).abs() < 600.0);
         clock.started(child.id());
-        let before = clock.order(ClockOrder::Show).unwrap();
+        let before = clock.execute(ClockCommand::Show).unwrap();
         let ahead = clock
-            .order(ClockOrder::Jump(3_600_000_000))
+            .execute(ClockCommand::Jump(3_600_000_000))
             .unwrap()
             .gained_since(&before);
-        assert!(ahead.least_us <= 3.6e9 && ahead.most_us >= 3.6e9, "{ahead:?}");
+        assert!(ahead.min_us <= 3.6e9 && ahead.max_us >= 3.6e9, "{ahead:?}");
         // Earlier output is still in the pipe.
         assert!((0..1000).any(|_| offset_seconds(&mut lines) > 3000.0));
-        clock.order(ClockOrder::Jump(-3_600_000_000)).unwrap();
+        clock.execute(ClockCommand::Jump(-3_600_000_000)).unwrap();
         assert!((0..1000).any(|_| offset_seconds(&mut lines) < 600.0));
         child.kill().unwrap();
         child.wait().unwrap();
@@ -281,7 +281,7 @@ mod tests {
         let file = directory.path().join("clock");
         let clock = PreloadedClock::new("/nowhere".into(), file.clone()).unwrap();
         // There is no process to read the clock from, but the commands still take effect.
-        clock.order(ClockOrder::Jump(-500_000)).unwrap_err();
+        clock.execute(ClockCommand::Jump(-500_000)).unwrap_err();
         clock.started(0);
         assert_eq!(fs::read_to_string(&file).unwrap(), "-0.500000");
     }
@@ -298,7 +298,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let clock = PreloadedClock::new("/nowhere".into(), directory.path().join("clock")).unwrap();
         clock.started(std::process::id());
-        let error = clock.order(ClockOrder::Show).unwrap_err();
+        let error = clock.execute(ClockCommand::Show).unwrap_err();
         assert_eq!(error.to_string(), "the program has not loaded libfaketime");
     }
 }

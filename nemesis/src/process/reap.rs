@@ -3,8 +3,8 @@
 use super::group::Group;
 use super::message::Message;
 use super::{
-    Cause, Death, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
-    descendants,
+    Cause, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
+    UnexpectedExit, descendants,
 };
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
@@ -82,7 +82,7 @@ impl NodeProcess {
     }
 
     /// Classifies the new exits of the processes that its supervisor restarts, up to the first crash.
-    fn supervised_crash(&mut self) -> Result<Option<Death>, ProcessError> {
+    fn supervised_crash(&mut self) -> Result<Option<UnexpectedExit>, ProcessError> {
         loop {
             let next = self.exits.next_supervised();
             let Some(exit) = next.map_err(|source| self.io("reading the exits", source))? else {
@@ -132,7 +132,7 @@ impl NodeProcess {
         program: Option<String>,
         status: ExitStatus,
         mut last_lines: Vec<String>,
-    ) -> Death {
+    ) -> UnexpectedExit {
         let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty())
             && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
@@ -146,7 +146,7 @@ impl NodeProcess {
         if had_no_memory && !last_lines.iter().any(is_named) {
             last_lines.splice(0..0, since_denial.into_iter().rfind(is_named));
         }
-        Death {
+        UnexpectedExit {
             node: self.node,
             pid,
             program,

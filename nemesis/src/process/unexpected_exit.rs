@@ -10,7 +10,7 @@ use crate::node::Node;
 
 /// A node's process that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Death {
+pub struct UnexpectedExit {
     /// The node.
     pub node: Node,
     /// The process.
@@ -26,11 +26,11 @@ pub struct Death {
     pub had_no_memory: bool,
 }
 
-impl Death {
+impl UnexpectedExit {
     /// A short description for an exit with a known cause: the status, and the out-of-memory message or else the last
     /// log line.
     #[must_use]
-    pub fn in_short(&self) -> String {
+    pub fn summary(&self) -> String {
         let allocation = self
             .last_lines
             .iter()
@@ -39,8 +39,8 @@ impl Death {
             .cloned()
             .or_else(|| super::reason_for_exit(&self.last_lines))
         {
-            Some(line) => format!("{}: {line}", self.ending()),
-            None => self.ending(),
+            Some(line) => format!("{}: {line}", self.describe_status()),
+            None => self.describe_status(),
         }
     }
 
@@ -54,8 +54,8 @@ impl Death {
 
     /// The node and its exit status, as a sentence without a full stop.
     #[must_use]
-    pub fn ending(&self) -> String {
-        let how = how_it_ended(self.status);
+    pub fn describe_status(&self) -> String {
+        let how = describe_exit_status(self.status);
         match &self.program {
             Some(program) => format!("{}: {program} {how}", self.node),
             None => format!("{} {how}", self.node),
@@ -71,7 +71,7 @@ pub fn reported_signal(status: ExitStatus) -> Option<i32> {
 
 /// An exit status as the predicate of a sentence.
 #[must_use]
-pub fn how_it_ended(status: ExitStatus) -> String {
+pub fn describe_exit_status(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
         (Some(code), _) => format!("exited with status {code}"),
         (None, Some(number)) => match Signal::try_from(number) {
@@ -82,9 +82,9 @@ pub fn how_it_ended(status: ExitStatus) -> String {
     }
 }
 
-impl std::fmt::Display for Death {
+impl std::fmt::Display for UnexpectedExit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.ending())?;
+        f.write_str(&self.describe_status())?;
         match self.last_lines.as_slice() {
             [] => f.write_str("; its log is empty"),
             lines => write!(f, "; its last log lines: {}", lines.join(" | ")),

@@ -4,15 +4,15 @@ use std::time::{Instant, UNIX_EPOCH};
 
 use splitbrain_clock::Clock;
 
-use super::clock::{ClockOrder, ClockReading};
+use super::clock::{ClockCommand, ClockReading};
 
 /// Executes a command. The clock belongs to the node and outlives its processes, so a reading names none of them.
-pub(super) fn order(clock: &Clock, order: ClockOrder) -> ClockReading {
+pub(super) fn execute(clock: &Clock, order: ClockCommand) -> ClockReading {
     let sent = Instant::now();
     match order {
-        ClockOrder::Show => {}
-        ClockOrder::Jump(micros) => clock.jump(micros.saturating_mul(1_000)),
-        ClockOrder::Rate(rate) => clock.set_rate(rate),
+        ClockCommand::Show => {}
+        ClockCommand::Jump(micros) => clock.jump(micros.saturating_mul(1_000)),
+        ClockCommand::Rate(rate) => clock.set_rate(rate),
     }
     let time = clock.wall().duration_since(UNIX_EPOCH).unwrap_or_default();
     ClockReading {

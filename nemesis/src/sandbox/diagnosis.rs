@@ -58,7 +58,7 @@ pub enum SandboxError {
 impl SandboxError {
     /// A one-line fix, if there is one.
     #[must_use]
-    pub fn mend(&self) -> Option<&'static str> {
+    pub fn fix(&self) -> Option<&'static str> {
         match self {
             Self::AppArmor { .. } => Some("sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"),
             Self::UserNamespacesOff => Some("sudo sysctl -w kernel.unprivileged_userns_clone=1"),
@@ -242,7 +242,7 @@ mod tests {
         let error = diagnose(Step::IdMaps, Errno::EPERM, &apparmor);
         assert!(
             error
-                .mend()
+                .fix()
                 .unwrap()
                 .contains("apparmor_restrict_unprivileged_userns=0"),
             "{error}"

@@ -64,7 +64,7 @@ impl SubordinateIds {
     ///
     /// # Errors
     /// A description of the failure.
-    pub fn try_out(&self) -> Result<(), String> {
+    pub fn probe(&self) -> Result<(), String> {
         use std::os::unix::process::CommandExt as _;
         let mut command = Command::new("cat");
         // SAFETY: unshare(2) is a bare system call, and turning its error number into an `io::Error` does not allocate.

@@ -59,7 +59,7 @@ pub enum Entered {
 /// Must be called before the program starts a thread, buffers output or changes its signal mask.
 ///
 /// # Errors
-/// If the program already has threads, or the host forbids a step. [`SandboxError::mend`] suggests a fix.
+/// If the program already has threads, or the host forbids a step. [`SandboxError::fix`] suggests a fix.
 pub fn enter(used: &[PathBuf]) -> Result<Entered, SandboxError> {
     enter_with_ids(used, None)
 }

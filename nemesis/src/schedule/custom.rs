@@ -5,8 +5,8 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::OnceLock;
 
-use crate::facility::Facility;
 use crate::faults::{Aim, Fault};
+use crate::host_feature::HostFeature;
 use crate::node::NodeSet;
 
 /// A fault type that another crate defines. Its variants are the sets of nodes that it can target.
@@ -25,7 +25,7 @@ pub struct CustomFault {
     /// Whether it skews clocks. Claims that rely on clocks are then not checked.
     pub skews_clocks: bool,
     /// The host features that it needs.
-    pub needs: &'static [Facility],
+    pub needs: &'static [HostFeature],
     /// Creates one fault. The [`Aim`] selects its nodes when it starts.
     pub build: fn(Aim) -> Box<dyn Fault>,
 }

@@ -12,8 +12,8 @@ use super::links::{DelayVariant, LinksVariant};
 use super::variants::{
     ClockVariant, DriftVariant, FaultVariant, FileCorruption, LossVariant, MembershipVariant, TraitorVariant,
 };
-use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
+use crate::host_feature::HostFeature;
 use crate::node::NodeSet;
 
 /// A fault type.
@@ -314,14 +314,16 @@ impl FaultKind {
 
     /// The host features that it needs in addition to a sandbox. A [variant](FaultVariant::needs) may need fewer.
     #[must_use]
-    pub fn needs(self) -> &'static [Facility] {
+    pub fn needs(self) -> &'static [HostFeature] {
         match self {
             Self::Custom(fault) => fault.needs,
-            Self::Partition => &[Facility::Cuts],
-            Self::Loss => &[Facility::Losses],
-            Self::Cut => &[Facility::Cuts, Facility::Resets],
-            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Hold => &[Facility::Queues],
-            Self::Slow => &[Facility::Rates],
+            Self::Partition => &[HostFeature::Cuts],
+            Self::Loss => &[HostFeature::Losses],
+            Self::Cut => &[HostFeature::Cuts, HostFeature::Resets],
+            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Hold => {
+                &[HostFeature::Queues]
+            }
+            Self::Slow => &[HostFeature::Rates],
             Self::Kill | Self::Pause | Self::Drift | Self::Clock => &[],
             Self::Terminate
             | Self::CrashLoop
@@ -331,8 +333,8 @@ impl FaultKind {
             | Self::Traitor
             | Self::Action
             | Self::Upgrade => &[],
-            Self::Power | Self::TornWrite => &[Facility::Disks],
-            Self::DiskFull | Self::DiskError | Self::SlowDisk | Self::CorruptFile => &[Facility::Disks],
+            Self::Power | Self::TornWrite => &[HostFeature::Disks],
+            Self::DiskFull | Self::DiskError | Self::SlowDisk | Self::CorruptFile => &[HostFeature::Disks],
         }
     }
 

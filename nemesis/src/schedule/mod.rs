@@ -46,8 +46,8 @@ pub use variants::{
     MembershipVariant, Naming, TraitorVariant,
 };
 
-use crate::facility::Facility;
 use crate::grudge::Grudge;
+use crate::host_feature::HostFeature;
 use crate::node::Node;
 use crate::rng;
 
@@ -377,24 +377,30 @@ impl Schedule {
 
     /// The host features that its triggers need, each with one event that needs it.
     #[must_use]
-    pub fn trigger_needs(&self) -> Vec<(EventKind, Facility)> {
-        let first = |is: fn(EventKind) -> bool, facility| {
-            Some((self.triggers().find(|trigger| is(trigger.event))?.event, facility))
+    pub fn trigger_needs(&self) -> Vec<(EventKind, HostFeature)> {
+        let first = |is: fn(EventKind) -> bool, host_feature| {
+            Some((
+                self.triggers().find(|trigger| is(trigger.event))?.event,
+                host_feature,
+            ))
         };
         let needs = [
-            first(EventKind::is_file, Facility::Disks),
-            first(EventKind::is_message, Facility::Queues),
+            first(EventKind::is_file, HostFeature::Disks),
+            first(EventKind::is_message, HostFeature::Queues),
         ];
         needs.into_iter().flatten().collect()
     }
 
     /// Whether its faults or triggers need this host feature.
     #[must_use]
-    pub fn needs(&self, facility: Facility) -> bool {
+    pub fn needs(&self, host_feature: HostFeature) -> bool {
         self.events
             .iter()
-            .any(|fault| fault.variant.needs().contains(&facility))
-            || self.trigger_needs().iter().any(|(_, needed)| *needed == facility)
+            .any(|fault| fault.variant.needs().contains(&host_feature))
+            || self
+                .trigger_needs()
+                .iter()
+                .any(|(_, needed)| *needed == host_feature)
     }
 
     /// The number of spare nodes that its faults need.

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::control::{ActionName, HoldVariant, UpgradeVariant, action_name};
 use super::links::{DelayVariant, LinksVariant};
 use super::{CustomFault, FaultKind, Scope, corruption};
-use crate::facility::Facility;
 use crate::grudge::{CutShape, PartitionShape};
+use crate::host_feature::HostFeature;
 use crate::node::NodeSet;
 use crate::schedule::handles::AddedVariant;
 
@@ -123,7 +123,7 @@ impl FaultVariant {
 
     /// The host features that it needs in addition to a sandbox.
     #[must_use]
-    pub fn needs(self) -> &'static [Facility] {
+    pub fn needs(self) -> &'static [HostFeature] {
         match self.base() {
             Self::Custom(fault, _) => fault.needs,
             _ => self.kind().needs(),

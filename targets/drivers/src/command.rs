@@ -232,14 +232,14 @@ impl Process {
     async fn read(&mut self) -> io::Result<usize> {
         tokio::select! {
             biased;
-            count = self.stdout.read_buf(self.received.spare()) => return count,
+            count = self.stdout.read_buf(self.received.buffer_mut()) => return count,
             // After a successful exit, it may have been only the launcher of the program.
             true = async { self.child.wait().await.is_ok_and(|status| !status.success()) } => {}
         }
         // The runtime may not have noticed its last output yet.
         let mut buffer = [0; 4096];
         let count = rustix::io::read(&self.stdout, &mut buffer).unwrap_or(0);
-        self.received.spare().extend_from_slice(&buffer[..count]);
+        self.received.buffer_mut().extend_from_slice(&buffer[..count]);
         Ok(count)
     }
 

@@ -273,7 +273,7 @@ impl ClientConn {
         let mut bytes = [0; 256];
         match self.stream.read_ready(&mut bytes) {
             Some(Ok(count @ 1..)) => {
-                self.received.spare().extend_from_slice(&bytes[..count]);
+                self.received.buffer_mut().extend_from_slice(&bytes[..count]);
                 false
             }
             end => end.is_some(),
@@ -283,7 +283,7 @@ impl ClientConn {
     /// Closes the sending half, so that the server can release the connection, and reads the late responses.
     async fn read_late(mut self: Box<Self>) -> io::Result<()> {
         self.stream.shutdown().await?;
-        while self.late.oldest().is_some() && self.stream.read_buf(self.received.spare()).await? > 0 {
+        while self.late.oldest().is_some() && self.stream.read_buf(self.received.buffer_mut()).await? > 0 {
             while let Some(line) = self.received.next_line() {
                 self.late.deliver_line(line.map_err(invalid)?, self.late.oldest());
             }
@@ -316,7 +316,7 @@ impl ClientConn {
                     return Ok(reply);
                 }
             }
-            if self.stream.read_buf(self.received.spare()).await? == 0 {
+            if self.stream.read_buf(self.received.buffer_mut()).await? == 0 {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }

@@ -12,7 +12,7 @@ use splitbrain_service::wire::{
     ErrorCode, LineBuffer, LineTooLong, Rejected, Reply, ReplyBody, Request, RequestBody, Served,
     decode_request, encode_reply, node_named,
 };
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, mpsc};
@@ -117,8 +117,8 @@ impl ReplyTo {
 
     /// Converts the state machine's result to the format of the request.
     pub(crate) fn body(&self, result: &[u8]) -> ReplyBody {
-        match (Answer::decode(result), &self.form) {
-            (Ok(Answer::Steps(results)), Some(form)) => ReplyBody::Other(form.answer(results)),
+        match (Response::decode(result), &self.form) {
+            (Ok(Response::Steps(results)), Some(form)) => ReplyBody::Other(form.answer(results)),
             (Ok(answer), _) => answer.into(),
             (Err(error), _) => ReplyBody::error(ErrorCode::CRASH, error.to_string()),
         }
@@ -199,7 +199,7 @@ impl Connection {
                     // It may be the reply that the next request of a session waited for.
                     self.take_lines(&mut lines, inputs).await;
                 }
-                read = reader.read_buf(lines.spare()), if !self.is_serving() => match read {
+                read = reader.read_buf(lines.buffer_mut()), if !self.is_serving() => match read {
                     Ok(0) => break Ok(()),
                     Ok(_) => self.take_lines(&mut lines, inputs).await,
                     Err(error) => break Err(error),

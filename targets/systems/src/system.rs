@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use splitbrain_consensus::{NodeId, Planted};
+use splitbrain_consensus::{MutantDescription, NodeId};
 use splitbrain_drivers::json_lines::JsonLines;
 use splitbrain_drivers::{Action, Driver, Endpoint};
 
@@ -318,13 +318,16 @@ pub struct MutantInfo {
 
 impl MutantInfo {
     /// A planted bug that a workload detects without any fault.
-    pub(crate) const fn seen_by<M>(planted: &Planted<M>, workload: &'static [&'static str]) -> Self {
+    pub(crate) const fn seen_by<M>(
+        planted: &MutantDescription<M>,
+        workload: &'static [&'static str],
+    ) -> Self {
         Self::of(planted, Venue::Processes, "none", workload)
     }
 
     /// A planted bug with the execution mode, faults and options that detect it.
     pub(crate) const fn of<M>(
-        planted: &Planted<M>,
+        planted: &MutantDescription<M>,
         venue: Venue,
         nemesis: &'static str,
         args: &'static [&'static str],

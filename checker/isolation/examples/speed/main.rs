@@ -131,7 +131,7 @@ fn time<E: std::error::Error + 'static>(
     let seconds = processor_seconds()? - started;
     let per_second = txns as f64 / seconds.max(1e-9);
     let levels = |levels: Vec<Level>| levels.into_iter().map(Level::name).collect::<Vec<_>>().join(", ");
-    let (held, violated) = (levels(report.strongest_held()), levels(report.weakest_broken()));
+    let (held, violated) = (levels(report.strongest_held()), levels(report.weakest_violated()));
     print_line(&format!(
         "{what}: {seconds:.2} s, {per_second:.0} transactions a second; held: {held}; broken: {violated}"
     ));

@@ -10,7 +10,7 @@ use crate::anomaly::{Anomalies, AnomalyKind};
 use crate::level::Level;
 use crate::limits::Limits;
 use crate::micro_ops::{MicroOp, MicroOpKind};
-use crate::report::{Report, Standing, check_traceable};
+use crate::report::{LevelVerdict, Report, check_traceable};
 
 /// The maximum number of increments of a counter.
 const INCREMENTS_MAX: usize = 12;
@@ -46,7 +46,7 @@ pub(super) fn check(
             way /= sets.len();
         }
         let report = check_traceable(&counted.with(&ops), requested, limits)?;
-        if report.levels_with(Standing::Held).len() == requested.len() {
+        if report.levels_with(LevelVerdict::Held).len() == requested.len() {
             return Ok(Some(report));
         }
         reports.push(report);
@@ -105,25 +105,25 @@ fn sets(counter: &Counter, sum: i128) -> Option<Vec<Datum>> {
 fn best_of(reports: &[Report]) -> Option<Report> {
     let mut best = reports
         .iter()
-        .min_by_key(|report| report.levels_with(Standing::Broken).len())?
+        .min_by_key(|report| report.levels_with(LevelVerdict::Violated).len())?
         .clone();
     if reports.len() == 1 {
         return Some(best);
     }
-    for (level, standing) in &mut best.levels {
-        let is_in_some = |requested: &Standing| {
+    for (level, verdict) in &mut best.levels {
+        let is_in_some = |requested: &LevelVerdict| {
             reports
                 .iter()
-                .any(|report| report.standing(*level) == Some(*requested))
+                .any(|report| report.verdict(*level) == Some(*requested))
         };
-        *standing = [Standing::Held, Standing::Undecided]
+        *verdict = [LevelVerdict::Held, LevelVerdict::Undecided]
             .into_iter()
             .find(is_in_some)
-            .unwrap_or(Standing::Broken);
+            .unwrap_or(LevelVerdict::Violated);
     }
     best.limit = reports.iter().find_map(|report| report.limit.clone());
     let mut anomalies = Anomalies::default();
-    for level in best.weakest_broken() {
+    for level in best.weakest_violated() {
         let mut anomaly = best
             .anomalies
             .iter()

@@ -22,7 +22,7 @@ use crate::level::{Isolation, Level};
 use crate::limits::Limits;
 use crate::messages::shown;
 use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
-use crate::report::{Report, Standing, check_traceable};
+use crate::report::{LevelVerdict, Report, check_traceable};
 use crate::txns::bad_call;
 
 const UNCLEAR: &str = "a sum does not identify the increments that it includes; append to a list instead, or write a register \
@@ -73,8 +73,8 @@ pub(crate) fn check(calls: &Calls, requested: &[Level], limits: &Limits) -> Resu
         let above = decide(&checked_as(Isolation::ReadAtomic))?;
         for ((checked, (_, above)), level) in report.levels.iter_mut().zip(above.levels).zip(requested) {
             checked.0 = *level;
-            if needs_order(level) && checked.1 == Standing::Held && above != Standing::Held {
-                checked.1 = Standing::Undecided;
+            if needs_order(level) && checked.1 == LevelVerdict::Held && above != LevelVerdict::Held {
+                checked.1 = LevelVerdict::Undecided;
                 report.unclear.get_or_insert_with(|| UNORDERED.to_owned());
             }
         }
@@ -243,13 +243,13 @@ impl<'a> Counted<'a> {
                 Err(limit) => report.limit = Some(limit),
             }
         }
-        for (level, standing) in &mut report.levels {
+        for (level, verdict) in &mut report.levels {
             if is_violated(level, &found) {
-                *standing = Standing::Broken;
+                *verdict = LevelVerdict::Violated;
             } else if is_serial {
-                *standing = Standing::Held;
-            } else if *standing == Standing::Held {
-                *standing = Standing::Undecided;
+                *verdict = LevelVerdict::Held;
+            } else if *verdict == LevelVerdict::Held {
+                *verdict = LevelVerdict::Undecided;
                 report.unclear.get_or_insert_with(|| match found.first() {
                     Some(anomaly) => format!(
                         "it is not strictly serializable ({}), and {UNCLEAR}",

@@ -6,7 +6,7 @@ use crate::limits::Limits;
 use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops, sequence};
 use crate::testing::cases::{calls, expect, found};
 use crate::testing::generate::{Objects, history};
-use crate::{Level, Options, Standing, check_levels, testing};
+use crate::{Level, LevelVerdict, Options, check_levels, testing};
 
 #[test]
 fn sums_are_decomposed_to_violate_the_fewest_levels() {
@@ -49,7 +49,7 @@ fn a_long_history_does_not_pass_against_its_versions() {
     let lines = "[[:w :x 1 1]]\n[[:w :x 1 2] [:inc :y 1]]\n[[:r :x 1 1] [:r :y 1] [:r :z 0]]\n".to_owned()
         + &"[[:inc :z 1]]\n".repeat(13);
     let report = check_levels(&calls(&lines), &Options::default()).unwrap();
-    assert_eq!(report.standing(Level::STRICT), Some(Standing::Undecided));
+    assert_eq!(report.verdict(Level::STRICT), Some(LevelVerdict::Undecided));
 }
 
 #[test]
@@ -135,25 +135,29 @@ fn verdicts_on_long_histories_agree_with_exhaustive_search() {
         };
         let long = counted.check_long(&all, &limits).unwrap();
         assert_eq!(
-            long.standing(Level::STRICT),
-            exact.standing(Level::STRICT),
+            long.verdict(Level::STRICT),
+            exact.verdict(Level::STRICT),
             "{seed}"
         );
-        for (level, standing) in &exact.levels {
-            let found = long.standing(*level).unwrap();
+        for (level, verdict) in &exact.levels {
+            let found = long.verdict(*level).unwrap();
             assert!(
-                found == *standing || found == Standing::Undecided,
+                found == *verdict || found == LevelVerdict::Undecided,
                 "{level} of {seed}: {long:?}"
             );
             let is_reported = exact.anomalies.iter().any(|anomaly| anomaly.breaks(*level));
-            assert_eq!(is_reported, *standing == Standing::Broken, "{level} of {seed}");
+            assert_eq!(
+                is_reported,
+                *verdict == LevelVerdict::Violated,
+                "{level} of {seed}"
+            );
             // A sum carries less information than the list.
             assert!(
-                of_lists.standing(*level) == Some(Standing::Broken) || *standing == Standing::Held,
+                of_lists.verdict(*level) == Some(LevelVerdict::Violated) || *verdict == LevelVerdict::Held,
                 "{level} of {seed}"
             );
         }
-        violated += u64::from(long.levels_with(Standing::Broken).len() > 1);
+        violated += u64::from(long.levels_with(LevelVerdict::Violated).len() > 1);
     }
     assert!(
         violated > testing::cases(300) / 10,

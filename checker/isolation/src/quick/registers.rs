@@ -1,6 +1,6 @@
 //! Which transaction each read of a register saw.
 
-use splitbrain_checker::codec::{Deed, MicroOp, Transactions};
+use splitbrain_checker::codec::{MicroOp, MicroOpKind, Transactions};
 use splitbrain_checker::history::Outcome;
 
 use crate::csr::Lists;
@@ -48,7 +48,8 @@ impl Registers {
     /// Returns `None` if there are lists, or if a read is anomalous in itself or does not identify its writer.
     pub(super) fn of(txns: &Transactions) -> Option<Self> {
         let is_other = |op: &MicroOp| {
-            matches!(op.deed, Deed::Append | Deed::ReadList) || (op.deed != Deed::ReadNil && op.value == NIL)
+            matches!(op.kind, MicroOpKind::Append | MicroOpKind::ReadList)
+                || (op.kind != MicroOpKind::ReadNil && op.value == NIL)
         };
         if txns.all_micro_ops().iter().any(is_other) {
             return None;
@@ -68,7 +69,10 @@ impl Registers {
 
     /// The writer of each value, if each was written to its key only once.
     fn write(&mut self, txns: &Transactions) -> Option<Table> {
-        let writes = txns.all_micro_ops().iter().filter(|op| op.deed == Deed::Write);
+        let writes = txns
+            .all_micro_ops()
+            .iter()
+            .filter(|op| op.kind == MicroOpKind::Write);
         let mut written = Table::of(self.keys, writes.map(|op| (op.key, op.value)));
         let mut own = vec![UNOWNED; self.keys];
         for txn in 0..self.len() as u32 {
@@ -76,7 +80,11 @@ impl Registers {
                 Outcome::Fail => HIDDEN,
                 _ => txn,
             };
-            for op in txns.micro_ops(txn).iter().filter(|op| op.deed == Deed::Write) {
+            for op in txns
+                .micro_ops(txn)
+                .iter()
+                .filter(|op| op.kind == MicroOpKind::Write)
+            {
                 if std::mem::replace(written.slot(op.key, op.value), by) != NONE {
                     return None;
                 }
@@ -105,12 +113,12 @@ impl Registers {
             };
             for op in micro_ops {
                 let (key, own) = (op.key, &mut own[op.key as usize]);
-                let value = match op.deed {
-                    Deed::Write => {
+                let value = match op.kind {
+                    MicroOpKind::Write => {
                         *own = Own { txn, value: op.value };
                         continue;
                     }
-                    Deed::ReadNil => NIL,
+                    MicroOpKind::ReadNil => NIL,
                     _ => op.value,
                 };
                 if own.txn == txn {

@@ -5,7 +5,7 @@ use splitbrain_checker::model::{BuiltIn, decide_calls};
 
 use super::generate::{Objects, garble, history};
 use super::{Shown, Txn, brute_force, calls, cases, clauses, visible};
-use crate::{Level, Options, Standing, check_level, check_levels};
+use crate::{Level, LevelVerdict, Options, check_level, check_levels};
 
 fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
     let calls = calls(txns);
@@ -23,11 +23,11 @@ fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
     }
     for level in &all {
         let expected = if held.contains(level) {
-            Standing::Held
+            LevelVerdict::Held
         } else {
-            Standing::Broken
+            LevelVerdict::Violated
         };
-        let found = report.standing(*level);
+        let found = report.verdict(*level);
         assert_eq!(
             found,
             Some(expected),
@@ -39,15 +39,15 @@ fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
         let wrong = held.iter().find(|level| anomaly.breaks(**level));
         assert_eq!(wrong, None, "{anomaly:?} of {objects:?} {seed}\n{shown}");
     }
-    for level in report.weakest_broken() {
+    for level in report.weakest_violated() {
         let is_reported = report.anomalies.iter().any(|anomaly| anomaly.breaks(level));
         assert!(is_reported, "{level} of {objects:?} {seed}\n{shown}");
     }
     let one = all[seed as usize % all.len()];
     let alone = check_level(&calls, one, &Options::default()).expect("they are transactions");
     assert_eq!(
-        alone.standing(one),
-        report.standing(one),
+        alone.verdict(one),
+        report.verdict(one),
         "{one} of {objects:?} {seed}\n{shown}"
     );
 }
@@ -91,17 +91,17 @@ fn strict_serializability_is_that_of_the_search() {
             let searched =
                 decide_calls(&calls, model, &SearchOptions::default()).expect("they are of the model");
             let expected = if searched.expect("they are few") {
-                Standing::Held
+                LevelVerdict::Held
             } else {
-                Standing::Broken
+                LevelVerdict::Violated
             };
             assert_eq!(
-                found.standing(Level::STRICT),
+                found.verdict(Level::STRICT),
                 Some(expected),
                 "{objects:?} {seed}\n{}",
                 Shown(&txns)
             );
-            held += u64::from(expected == Standing::Held);
+            held += u64::from(expected == LevelVerdict::Held);
         }
     }
     // Else the test would say little.

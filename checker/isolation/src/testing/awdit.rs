@@ -4,7 +4,7 @@
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 
-use crate::{Level, Options, Standing, check_levels};
+use crate::{Level, LevelVerdict, Options, check_levels};
 
 /// Its levels by their names here, the weakest first.
 const LEVELS: [&str; 3] = [
@@ -95,11 +95,11 @@ fn verdicts_are_those_of_awdit() {
         for (at, level) in LEVELS.iter().enumerate() {
             let level: Level = level.parse().expect("a level");
             let expected = if at < held {
-                Standing::Held
+                LevelVerdict::Held
             } else {
-                Standing::Broken
+                LevelVerdict::Violated
             };
-            assert_eq!(report.standing(level), Some(expected), "{name}: {level}");
+            assert_eq!(report.verdict(level), Some(expected), "{name}: {level}");
         }
     }
 }
@@ -111,11 +111,12 @@ fn rereading_the_initial_value_is_a_violation() {
     let mut calls = calls(&["w0=1", "r0=1 | r0=0"]);
     calls.initial = Some(Datum::Int(0));
     let report = check_levels(&calls, &Options::default()).expect("they are transactions");
-    for (level, expected) in LEVELS
-        .iter()
-        .zip([Standing::Held, Standing::Held, Standing::Broken])
+    for (level, expected) in
+        LEVELS
+            .iter()
+            .zip([LevelVerdict::Held, LevelVerdict::Held, LevelVerdict::Violated])
     {
         let level: Level = level.parse().expect("a level");
-        assert_eq!(report.standing(level), Some(expected), "{level}");
+        assert_eq!(report.verdict(level), Some(expected), "{level}");
     }
 }

@@ -54,7 +54,11 @@ fn check(lines: &str) -> Report {
 /// What a history breaks, and the anomalies that it has, in a line each.
 pub(crate) fn found(lines: &str) -> [String; 2] {
     let report = check(lines);
-    let violated: Vec<&str> = report.weakest_broken().iter().map(|level| level.name()).collect();
+    let violated: Vec<&str> = report
+        .weakest_violated()
+        .iter()
+        .map(|level| level.name())
+        .collect();
     let anomalies: Vec<String> = report.anomalies.iter().map(ToString::to_string).collect();
     [violated.join(" "), anomalies.join(" ")]
 }
@@ -144,8 +148,8 @@ fn no_element_occurs_more_often_than_it_was_inserted() {
 fn a_read_with_another_version_than_its_write_proves_nothing() {
     let report = check("[[:w :x 1 5]]\n[[:r :x 1 99]]");
     assert_eq!(
-        report.standing(crate::Level::STRICT),
-        Some(crate::Standing::Undecided)
+        report.verdict(crate::Level::STRICT),
+        Some(crate::LevelVerdict::Undecided)
     );
 }
 

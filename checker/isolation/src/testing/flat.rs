@@ -5,7 +5,7 @@ use splitbrain_checker::history::Outcome;
 
 use super::generate::{Objects, garble, history};
 use super::{TestOp, Txn, cases};
-use crate::{Level, Options, Standing, check_level, check_transactions};
+use crate::{Level, LevelVerdict, Options, check_level, check_transactions};
 
 /// The events of a history, as Jepsen writes them.
 fn text(txns: &[Txn]) -> String {
@@ -62,7 +62,7 @@ fn flat_histories_get_the_same_verdicts_as_calls() {
             assert_eq!(found.groups, expected.groups, "{text}");
             let is_reported = found.anomalies.iter().any(|anomaly| anomaly.breaks(level));
             assert_eq!(
-                found.standing(level) == Some(Standing::Broken),
+                found.verdict(level) == Some(LevelVerdict::Violated),
                 is_reported,
                 "{level}\n{text}"
             );

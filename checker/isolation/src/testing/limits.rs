@@ -12,7 +12,7 @@ use crate::graph::{Kind, Kinds};
 use crate::limits::Limits;
 use crate::observe::observe;
 use crate::txns::Txns;
-use crate::{Level, Options, Standing, check_level, check_levels};
+use crate::{Level, LevelVerdict, Options, check_level, check_levels};
 
 /// Transactions one after the other, each in a process of its own, which read a register and write another.
 fn serial(count: i64) -> Vec<Txn> {
@@ -43,7 +43,7 @@ fn many_sessions_cost_no_more_than_few() {
     // All transactions are on one chain, so that once through the graph is enough.
     assert_eq!(inferred.work, graph.len() + graph.edges());
     let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
-    assert_eq!(report.standing(Level::STRICT), Some(Standing::Held));
+    assert_eq!(report.verdict(Level::STRICT), Some(LevelVerdict::Held));
     assert_eq!(report.limit, None);
 }
 
@@ -84,7 +84,12 @@ fn many_sessions_are_serializable_though_one_read_is_stale() {
     });
     let level: Level = "serializable".parse().unwrap();
     let report = check_level(&calls(&txns), level, &Options::default()).unwrap();
-    assert_eq!(report.standing(level), Some(Standing::Held), "{:?}", report.limit);
+    assert_eq!(
+        report.verdict(level),
+        Some(LevelVerdict::Held),
+        "{:?}",
+        report.limit
+    );
 }
 
 #[test]
@@ -100,7 +105,7 @@ fn the_limit_that_was_reached_is_named() {
     };
     for (options, expected) in [(no_time, "time limit"), (no_memory, "memory limit")] {
         let report = check_levels(&calls, &options).unwrap();
-        let is_open = |(_, standing): &(Level, Standing)| *standing == Standing::Undecided;
+        let is_open = |(_, verdict): &(Level, LevelVerdict)| *verdict == LevelVerdict::Undecided;
         assert!(report.levels.iter().all(is_open), "{report:?}");
         assert!(report.limit.unwrap().contains(expected));
     }
@@ -112,9 +117,12 @@ fn reads_of_incomplete_transactions_are_ignored() {
     let mut calls = calls(&serial(10));
     let read = |result: &str| splitbrain_checker::codec::edn_value(result);
     calls.calls[9].argument = read("[[:r 0 nil]]").unwrap();
-    for (result, expected) in [(None, Standing::Held), (read("[[:r 0 nil]]"), Standing::Broken)] {
+    for (result, expected) in [
+        (None, LevelVerdict::Held),
+        (read("[[:r 0 nil]]"), LevelVerdict::Violated),
+    ] {
         calls.calls[9].answer = result;
         let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
-        assert_eq!(report.standing(Level::STRICT), Some(expected));
+        assert_eq!(report.verdict(Level::STRICT), Some(expected));
     }
 }

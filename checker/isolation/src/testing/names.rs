@@ -2,7 +2,7 @@
 
 use super::generate::{Objects, history};
 use super::{Shown, calls, cases};
-use crate::{Anomaly, Level, Options, Standing, check_level, check_levels};
+use crate::{Anomaly, Level, LevelVerdict, Options, check_level, check_levels};
 
 /// Adya's names for a cycle of these dependencies, with Elle's suffix.
 fn names(edges: &[&str]) -> Vec<String> {
@@ -44,7 +44,7 @@ fn every_printed_cycle_is_of_the_named_kind() {
             let is_true = all
                 .levels
                 .iter()
-                .all(|(level, standing)| !anomaly.breaks(*level) || *standing == Standing::Broken);
+                .all(|(level, verdict)| !anomaly.breaks(*level) || *verdict == LevelVerdict::Violated);
             assert!(
                 is_right && is_true,
                 "{level}, seed {seed}: {anomaly:#?}\n{}",

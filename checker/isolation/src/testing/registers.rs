@@ -9,7 +9,7 @@ use splitbrain_checker::codec::{Transactions, read_plume};
 
 use super::cases;
 use crate::limits::Limits;
-use crate::{Isolation, Level, Options, Order, Standing, check_level, check_transactions, quick};
+use crate::{Isolation, Level, LevelVerdict, Options, Order, check_level, check_transactions, quick};
 
 const KEYS: usize = 4;
 
@@ -45,8 +45,8 @@ fn text(seed: u64, count: usize, sessions: usize, lag: usize, odd: usize) -> Str
     text
 }
 
-fn standing(txns: &Transactions, level: Level) -> Option<Standing> {
-    check_transactions(txns, level, &Options::default())?.standing(level)
+fn verdict(txns: &Transactions, level: Level) -> Option<LevelVerdict> {
+    check_transactions(txns, level, &Options::default())?.verdict(level)
 }
 
 /// Whether the transactions keep a level, by their calls.
@@ -57,9 +57,9 @@ fn is_held(txns: &Transactions, level: Level) -> bool {
         ..Calls::default()
     };
     let report = check_level(&calls, level, &Options::default()).expect("they are transactions");
-    match report.standing(level) {
-        Some(Standing::Held) => true,
-        Some(Standing::Broken) => false,
+    match report.verdict(level) {
+        Some(LevelVerdict::Held) => true,
+        Some(LevelVerdict::Violated) => false,
         other => panic!("{level} is {other:?}"),
     }
 }
@@ -105,9 +105,9 @@ fn long_sessions_are_causal_unless_a_read_is_non_monotonic() {
     for txn in 0..COUNT {
         writeln!(text, "w(0,{0},0,{txn})", txn + 1).expect("it is memory");
     }
-    for (read, expected) in [(COUNT, Standing::Held), (COUNT - 1, Standing::Broken)] {
+    for (read, expected) in [(COUNT, LevelVerdict::Held), (COUNT - 1, LevelVerdict::Violated)] {
         let text = format!("{text}r(0,{COUNT},1,{COUNT})\nr(0,{read},1,{})\n", COUNT + 1);
         let txns = read_plume(text.as_bytes()).expect("it is of the format");
-        assert_eq!(standing(&txns, level), Some(expected));
+        assert_eq!(verdict(&txns, level), Some(expected));
     }
 }

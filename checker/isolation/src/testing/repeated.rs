@@ -5,7 +5,7 @@ use splitbrain_checker::model::{BuiltIn, decide_calls};
 
 use super::generate::{Objects, history};
 use super::{Shown, TestOp, calls, cases};
-use crate::{Level, Options, Standing, check_levels};
+use crate::{Level, LevelVerdict, Options, check_levels};
 
 #[test]
 fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
@@ -24,10 +24,10 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
         let mut calls = calls(&txns);
         calls.initial = Some(splitbrain_checker::call::Datum::Int(0));
         let report = check_levels(&calls, &Options::default()).expect("they are transactions");
-        for level in unique.levels_with(Standing::Held) {
+        for level in unique.levels_with(LevelVerdict::Held) {
             assert_ne!(
-                report.standing(level),
-                Some(Standing::Broken),
+                report.verdict(level),
+                Some(LevelVerdict::Violated),
                 "{level}, seed {seed}\n{}",
                 Shown(&txns)
             );
@@ -35,22 +35,22 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
         for anomaly in &report.anomalies {
             assert!(
                 !report
-                    .levels_with(Standing::Held)
+                    .levels_with(LevelVerdict::Held)
                     .iter()
                     .any(|level| anomaly.breaks(*level)),
                 "seed {seed}"
             );
         }
         let holds = decide_calls(&calls, BuiltIn::MultiRegister, &SearchOptions::default());
-        if let Some(standing @ (Standing::Held | Standing::Broken)) = report.standing(Level::STRICT) {
+        if let Some(verdict @ (LevelVerdict::Held | LevelVerdict::Violated)) = report.verdict(Level::STRICT) {
             assert_eq!(
                 holds,
-                Ok(Ok(standing == Standing::Held)),
+                Ok(Ok(verdict == LevelVerdict::Held)),
                 "seed {seed}\n{}",
                 Shown(&txns)
             );
             decided += 1;
-            violated += u64::from(standing == Standing::Broken);
+            violated += u64::from(verdict == LevelVerdict::Violated);
         }
     }
     assert!(

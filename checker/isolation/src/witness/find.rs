@@ -14,7 +14,7 @@ use crate::level::{Isolation, Level, Order};
 use crate::limits::{LimitExceeded, Limits, Options};
 use crate::naming::fewest;
 use crate::observe::observe;
-use crate::report::{Report, Standing};
+use crate::report::{LevelVerdict, Report};
 use crate::txns::Txns;
 
 /// Builds a proof of the verdict in `report` for `level`. It is returned only if [`Proof::validate`] accepts it.
@@ -37,13 +37,13 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
     let anomalies = report.anomalies.iter().filter(|anomaly| anomaly.breaks(level));
     let is_cycle = |anomaly: &Anomaly| anomaly.cycle.is_some() || anomaly.steps.len() > 1;
     let proof = match (
-        report.standing(level),
+        report.verdict(level),
         anomalies.min_by_key(|anomaly| is_cycle(anomaly)),
     ) {
-        (Some(Standing::Held), _) => Proof::Valid {
+        (Some(LevelVerdict::Held), _) => Proof::Valid {
             commits: commits(&facts, level, &limits).map_err(|exceeded| exceeded.to_string())?,
         },
-        (Some(Standing::Broken), Some(anomaly)) => Proof::Invalid {
+        (Some(LevelVerdict::Violated), Some(anomaly)) => Proof::Invalid {
             transactions: match is_cycle(anomaly)
                 .then(|| fewest(&facts, &anomaly.calls, level, &limits, usize::MAX))
                 .flatten()

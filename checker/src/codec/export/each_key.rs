@@ -54,7 +54,7 @@ pub fn each_key(content: &Content) -> Result<(Vec<KeyPart>, Vec<Loss>), ExportEr
             parts.push(KeyPart {
                 key: call.key.clone(),
                 calls: Calls {
-                    failed_cas_answers: calls.failed_cas_answers,
+                    failed_cas_observes: calls.failed_cas_observes,
                     has_times: calls.has_times,
                     ..Calls::default()
                 },
@@ -191,23 +191,25 @@ mod tests {
                     .unwrap_or_else(|| panic!("{other} is no value\n{text}")),
             ),
         };
-        let mut under_way: FxHashMap<Datum, (usize, Datum)> = FxHashMap::default();
+        let mut pending: FxHashMap<Datum, (usize, Datum)> = FxHashMap::default();
         let mut ops: Vec<Op> = Vec::new();
         for (number, line) in (0_u64..).zip(text.lines()) {
             let event = edn_value(line).unwrap();
             let field = |name| event.get(name).cloned().unwrap_or(Datum::Nil);
-            let (process, told) = (field("process"), field("value"));
+            let (process, recorded) = (field("process"), field("value"));
             if field("type").as_name() == Some("invoke") {
-                let action = match (field("f").as_name(), told.elements().as_deref()) {
+                let action = match (field("f").as_name(), recorded.elements().as_deref()) {
                     (Some("read"), _) => Action::Read,
-                    (Some("write"), _) => Action::Write { value: value(&told) },
+                    (Some("write"), _) => Action::Write {
+                        value: value(&recorded),
+                    },
                     (Some("cas"), Some([from, to])) => Action::Cas {
                         from: value(from),
                         to: value(to),
                     },
                     other => panic!("{other:?} is none of a register"),
                 };
-                let before = under_way.insert(process, (ops.len(), told));
+                let before = pending.insert(process, (ops.len(), recorded));
                 assert!(before.is_none(), "a process has two calls at a time\n{text}");
                 ops.push(Op {
                     invoked_ns: number,
@@ -219,17 +221,17 @@ mod tests {
             if field("type").as_name() == Some("info") {
                 continue;
             }
-            let (at, asked) = under_way.remove(&process).expect("it was invoked");
+            let (at, invoked) = pending.remove(&process).expect("it was invoked");
             let op = &mut ops[at];
             op.completed_ns = Some(number);
             op.outcome = if field("type").as_name() == Some("ok") {
                 Outcome::Ok
             } else {
-                assert_eq!(told, asked, "a failure has another value\n{text}");
+                assert_eq!(recorded, invoked, "a failure has another value\n{text}");
                 Outcome::Fail
             };
             if (op.action, op.outcome) == (Action::Read, Outcome::Ok) {
-                op.observed = Some(Some(value(&told)));
+                op.observed = Some(Some(value(&recorded)));
             }
         }
         ops

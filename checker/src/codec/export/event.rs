@@ -151,15 +151,15 @@ fn is_word(name: &str) -> bool {
 /// as keys; see [`super::super::keys`].
 pub(super) fn writes_pairs(calls: &Calls) -> bool {
     let is_pair = |value: &Datum| matches!(value, Datum::Vector(items) if items.len() == 2);
-    let asks = |call: &Call| keys::asks(&call.f);
+    let is_query = |call: &Call| keys::is_query(&call.f);
     let is_cas = |call: &Call| &*call.f == "cas";
-    let tells = |call: &&Call| asks(call) || is_cas(call);
-    let suits = |call: &Call| match (asks(call), is_cas(call)) {
+    let reveals_keys = |call: &&Call| is_query(call) || is_cas(call);
+    let is_compatible = |call: &Call| match (is_query(call), is_cas(call)) {
         (true, _) => call.argument == Datum::Nil,
         (_, true) => is_pair(&call.argument),
         _ => true,
     };
     let mut all = calls.calls.iter();
-    all.all(|call| call.key.is_some() && &*call.f != "txn" && suits(call))
-        && calls.calls.iter().any(|call| tells(&call))
+    all.all(|call| call.key.is_some() && &*call.f != "txn" && is_compatible(call))
+        && calls.calls.iter().any(|call| reveals_keys(&call))
 }

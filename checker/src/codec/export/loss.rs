@@ -33,7 +33,7 @@ fn losses<const N: usize>(counts: [(&'static str, usize); N]) -> Vec<Loss> {
 /// What is lost when registers are converted to calls.
 pub(super) fn of_history(history: &History) -> Vec<Loss> {
     let count = |is: fn(&Op) -> bool| history.ops.iter().filter(|op| is(op)).count();
-    let too_great = |op: &Op| op.completed_ns.unwrap_or(op.invoked_ns) > i64::MAX as u64;
+    let overflows = |op: &Op| op.completed_ns.unwrap_or(op.invoked_ns) > i64::MAX as u64;
     losses([
         ("the versions", count(|op| op.version.is_some())),
         ("the read modes", count(|op| op.read_mode.is_some())),
@@ -54,7 +54,7 @@ pub(super) fn of_history(history: &History) -> Vec<Loss> {
             "the process numbers beyond 63 bits",
             count(|op| op.process.0 > i64::MAX as u64),
         ),
-        ("the times beyond 63 bits", count(too_great)),
+        ("the times beyond 63 bits", count(overflows)),
     ])
 }
 
@@ -126,7 +126,7 @@ const OF_INJECTOR: &str = "the nemesis events, a total";
 /// What is lost in the native format.
 pub(super) fn to_native(calls: &Calls, ops: &[Op]) -> Vec<Loss> {
     let count = |is: fn(&Call) -> bool| calls.calls.iter().filter(|call| is(call)).count();
-    let other_answer = |call: &Call| {
+    let has_other_result = |call: &Call| {
         let is_read = matches!(&*call.f, "read" | "r") && call.outcome == Outcome::Ok;
         !is_read
             && call
@@ -139,7 +139,7 @@ pub(super) fn to_native(calls: &Calls, ops: &[Op]) -> Vec<Loss> {
         ("the errors", count(|call| call.error.is_some())),
         (
             "the completion values that are irrelevant to the register",
-            count(other_answer),
+            count(has_other_result),
         ),
         (RENAMED, native::renamed(ops)),
         (

@@ -1,7 +1,7 @@
 //! A fast parser for the events of transactions.
 
-use super::Deed;
-use crate::codec::fields::Fields as OfAnybody;
+use super::MicroOpKind;
+use crate::codec::fields::Fields as GenericFields;
 use crate::codec::plain::{Names, Notation, Plain};
 use crate::history::Outcome;
 
@@ -18,7 +18,7 @@ pub(super) struct Events {
 /// An event without its micro-ops.
 pub(super) struct Event {
     pub(super) kind: Kind,
-    pub(super) who: Who,
+    pub(super) actor: Actor,
     pub(super) time_ns: Option<u64>,
     pub(super) has_value: bool,
     /// How many [`Events::steps`] it has.
@@ -27,7 +27,7 @@ pub(super) struct Event {
 
 /// A micro-op as it is written.
 pub(super) struct Step {
-    pub(super) deed: Deed,
+    pub(super) kind: MicroOpKind,
     pub(super) key: i64,
     /// The value that is written or read, or the number of [`Events::elements`] of a list.
     pub(super) value: i64,
@@ -42,7 +42,7 @@ pub(super) enum Kind {
 
 /// The source of an event.
 #[derive(Clone, Copy)]
-pub(super) enum Who {
+pub(super) enum Actor {
     Process(i64),
     /// The fault injector, which runs no transactions.
     Nemesis,
@@ -52,7 +52,7 @@ pub(super) enum Who {
 #[derive(Default)]
 struct Fields {
     kind: Option<Kind>,
-    who: Option<Who>,
+    actor: Option<Actor>,
     time_ns: Option<u64>,
     is_txn: Option<bool>,
     /// Whether the value is not nil.
@@ -100,22 +100,22 @@ impl Event {
             fields.take(name, &mut plain, events)?;
         }
         plain.skip_blank();
-        let is_whole = plain.is_at_end() && fields.is_txn == Some(true);
+        let is_complete = plain.is_at_end() && fields.is_txn == Some(true);
         Some(Self {
-            kind: fields.kind.filter(|_| is_whole)?,
-            who: fields.who?,
+            kind: fields.kind.filter(|_| is_complete)?,
+            actor: fields.actor?,
             time_ns: fields.time_ns,
             has_value: fields.has_value == Some(true),
             steps: 0,
         })
     }
 
-    fn of_nemesis(fields: OfAnybody) -> Option<Self> {
+    fn of_nemesis(fields: GenericFields) -> Option<Self> {
         let event = fields.event().ok()?;
         let name = event.process.as_ref().and_then(|process| process.as_name());
         (name == Some("nemesis")).then_some(Self {
             kind: Kind::Complete(Outcome::Info),
-            who: Who::Nemesis,
+            actor: Actor::Nemesis,
             time_ns: event.time_ns,
             has_value: false,
             steps: 0,
@@ -135,7 +135,7 @@ impl Fields {
                     _ => return None,
                 });
             }
-            "process" if self.who.is_none() => self.who = Some(Who::Process(plain.integer()?)),
+            "process" if self.actor.is_none() => self.actor = Some(Actor::Process(plain.integer()?)),
             "f" if self.is_txn.is_none() => self.is_txn = Some(plain.name()? == "txn"),
             "time" if self.time_ns.is_none() => self.time_ns = Some(u64::try_from(plain.integer()?).ok()?),
             "value" if self.has_value.is_none() => {
@@ -167,20 +167,20 @@ impl Events {
             plain.skip_blank();
             let key = plain.integer()?;
             plain.skip_blank();
-            let (deed, value) = match (name, plain.peek()?) {
-                ("append", _) => (Deed::Append, plain.integer()?),
-                ("w", _) => (Deed::Write, plain.integer()?),
-                ("r", b'[') => (Deed::ReadList, self.read_list(plain)?),
+            let (kind, value) = match (name, plain.peek()?) {
+                ("append", _) => (MicroOpKind::Append, plain.integer()?),
+                ("w", _) => (MicroOpKind::Write, plain.integer()?),
+                ("r", b'[') => (MicroOpKind::ReadList, self.read_list(plain)?),
                 ("r", b'n') => (
-                    Deed::ReadNil,
+                    MicroOpKind::ReadNil,
                     plain.word().filter(|word| *word == "nil").map(|_| 0)?,
                 ),
-                ("r", _) => (Deed::Read, plain.integer()?),
+                ("r", _) => (MicroOpKind::Read, plain.integer()?),
                 _ => return None,
             };
             plain.skip_blank();
             plain.expect(b']')?;
-            self.steps.push(Step { deed, key, value });
+            self.steps.push(Step { kind, key, value });
         }
         Some(())
     }

@@ -20,8 +20,8 @@ pub(in crate::codec) fn for_each_part<T: Send>(
 ) -> Option<()> {
     let (mut text, mut parsed): (Vec<u8>, Vec<Option<T>>) = (Vec::new(), Vec::new());
     loop {
-        let whole = fill(input, &mut text)?;
-        let parts = split(&text[..whole]);
+        let complete_bytes = fill(input, &mut text)?;
+        let parts = split(&text[..complete_bytes]);
         let take_parsed = || parsed.into_iter().try_for_each(|part| take(part?));
         let (taken, next) = match parts[..] {
             [] | [_] => (take_parsed(), parts.into_iter().map(&parse).collect()),
@@ -30,10 +30,10 @@ pub(in crate::codec) fn for_each_part<T: Send>(
         };
         taken?;
         parsed = next;
-        if whole == 0 {
+        if complete_bytes == 0 {
             return Some(());
         }
-        text.drain(..whole);
+        text.drain(..complete_bytes);
     }
 }
 
@@ -41,15 +41,15 @@ pub(in crate::codec) fn for_each_part<T: Send>(
 fn fill(input: &mut dyn Read, text: &mut Vec<u8>) -> Option<usize> {
     loop {
         let read = (&mut *input).take(WINDOW_BYTES).read_to_end(text).ok()?;
-        let whole = match read {
+        let complete_bytes = match read {
             0 => text.len(),
             _ => text
                 .iter()
                 .rposition(|byte| *byte == b'\n')
                 .map_or(0, |end| end + 1),
         };
-        if whole > 0 || read == 0 {
-            return Some(whole);
+        if complete_bytes > 0 || read == 0 {
+            return Some(complete_bytes);
         }
         if text.len() > LINE_BYTES_MAX {
             return None;

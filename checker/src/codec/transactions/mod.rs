@@ -13,7 +13,7 @@ use std::io::Read;
 
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
-use event::{Event, Events, Kind, Who};
+use event::{Actor, Event, Events, Kind};
 pub(super) use lines::for_each_part;
 use numbers::Numbers;
 pub use plume::read_plume;
@@ -23,7 +23,7 @@ const NONE: u32 = u32::MAX;
 
 /// The type of a micro-op, which determines the meaning of its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deed {
+pub enum MicroOpKind {
     /// Writes a register.
     Write,
     /// Appends to a list.
@@ -44,7 +44,7 @@ pub struct MicroOp {
     /// The number of its key.
     pub key: u32,
     /// Its type.
-    pub deed: Deed,
+    pub kind: MicroOpKind,
 }
 
 /// A transaction without its micro-ops.
@@ -147,8 +147,8 @@ impl Transactions {
     #[must_use]
     pub fn call(&self, at: u32) -> Call {
         let interval = self.interval(at as usize);
-        let steps = |is_told: bool| {
-            let steps = self.micro_ops(at).iter().map(|op| self.step(*op, is_told));
+        let steps = |is_completion: bool| {
+            let steps = self.micro_ops(at).iter().map(|op| self.step(*op, is_completion));
             Datum::Vector(steps.collect())
         };
         let (invoked_ns, completed_ns) = self.times[at as usize];
@@ -166,11 +166,14 @@ impl Transactions {
         }
     }
 
-    fn step(&self, op: MicroOp, is_told: bool) -> Datum {
-        let (name, value) = match op.deed {
-            Deed::Write => ("w", Datum::Int(op.value)),
-            Deed::Append => ("append", Datum::Int(op.value)),
-            _ => ("r", self.value(op).filter(|_| is_told).unwrap_or(Datum::Nil)),
+    fn step(&self, op: MicroOp, is_completion: bool) -> Datum {
+        let (name, value) = match op.kind {
+            MicroOpKind::Write => ("w", Datum::Int(op.value)),
+            MicroOpKind::Append => ("append", Datum::Int(op.value)),
+            _ => (
+                "r",
+                self.value(op).filter(|_| is_completion).unwrap_or(Datum::Nil),
+            ),
         };
         let key = self.keys.all()[op.key as usize];
         Datum::Vector(vec![Datum::Keyword(name.into()), Datum::Int(key), value])
@@ -196,10 +199,10 @@ impl Transactions {
     /// The value that a micro-op wrote or read, or `None` for nil.
     #[must_use]
     pub fn value(&self, op: MicroOp) -> Option<Datum> {
-        match op.deed {
-            Deed::ReadNil => None,
-            Deed::Write | Deed::Append | Deed::Read => Some(Datum::Int(op.value)),
-            Deed::ReadList => {
+        match op.kind {
+            MicroOpKind::ReadNil => None,
+            MicroOpKind::Write | MicroOpKind::Append | MicroOpKind::Read => Some(Datum::Int(op.value)),
+            MicroOpKind::ReadList => {
                 let list = &self.lists[op.key as usize][..op.value as usize];
                 Some(Datum::Vector(list.iter().copied().map(Datum::Int).collect()))
             }
@@ -265,7 +268,7 @@ impl Reader {
             self.steps.clear();
             for step in own {
                 let key = self.txns.key(step.key);
-                if step.deed == Deed::ReadList {
+                if step.kind == MicroOpKind::ReadList {
                     let (list, others) = elements.split_at(step.value as usize);
                     elements = others;
                     self.txns.note_list(key, list)?;
@@ -273,7 +276,7 @@ impl Reader {
                 self.steps.push(MicroOp {
                     value: step.value,
                     key,
-                    deed: step.deed,
+                    kind: step.kind,
                 });
             }
             self.event(event)?;
@@ -283,7 +286,7 @@ impl Reader {
 
     fn event(&mut self, event: &Event) -> Option<()> {
         let now = self.clock.advance(event.time_ns)?;
-        let Who::Process(process) = event.who else {
+        let Actor::Process(process) = event.actor else {
             return Some(());
         };
         let session = self.txns.processes.of(process);
@@ -299,7 +302,7 @@ impl Reader {
 
     fn invoke(&mut self, session: u32, now: u64) -> Option<()> {
         let open = &mut self.open[session as usize];
-        if *open != NONE || self.steps.iter().any(is_answered) {
+        if *open != NONE || self.steps.iter().any(has_result) {
             return None;
         }
         *open = u32::try_from(self.txns.len())
@@ -325,31 +328,31 @@ impl Reader {
         self.txns.times[at].1 = now;
         if outcome != Outcome::Ok {
             // The value of such a completion is ignored.
-            return (!self.steps.iter().any(is_answered)).then_some(());
+            return (!self.steps.iter().any(has_result)).then_some(());
         }
         let start = at.checked_sub(1).map_or(0, |before| self.txns.ends[before]);
-        let asked = &mut self.txns.micro_ops[start as usize..self.txns.ends[at] as usize];
-        if !has_value || asked.len() != self.steps.len() {
+        let invoked = &mut self.txns.micro_ops[start as usize..self.txns.ends[at] as usize];
+        if !has_value || invoked.len() != self.steps.len() {
             return None;
         }
-        for (asked, told) in asked.iter_mut().zip(&self.steps) {
-            let is_read = |op: &MicroOp| !matches!(op.deed, Deed::Write | Deed::Append);
-            let is_same = match is_read(asked) {
-                true => is_read(told) && asked.key == told.key,
-                false => asked == told,
+        for (invoked, completed) in invoked.iter_mut().zip(&self.steps) {
+            let is_read = |op: &MicroOp| !matches!(op.kind, MicroOpKind::Write | MicroOpKind::Append);
+            let is_same = match is_read(invoked) {
+                true => is_read(completed) && invoked.key == completed.key,
+                false => invoked == completed,
             };
             if !is_same {
                 return None;
             }
-            *asked = *told;
+            *invoked = *completed;
         }
         Some(())
     }
 }
 
 /// Whether a read has a result, which this fast path allows only in a successful transaction.
-fn is_answered(op: &MicroOp) -> bool {
-    matches!(op.deed, Deed::Read | Deed::ReadList)
+fn has_result(op: &MicroOp) -> bool {
+    matches!(op.kind, MicroOpKind::Read | MicroOpKind::ReadList)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::io::Read;
 
 use super::lines::for_each_part;
-use super::{Deed, MicroOp, Numbers, Transactions};
+use super::{MicroOp, MicroOpKind, Numbers, Transactions};
 use crate::history::Outcome;
 
 /// The initial value of registers in this format.
@@ -39,7 +39,7 @@ pub fn read_plume(mut input: impl Read) -> Option<Transactions> {
 /// A micro-op as it is written.
 #[derive(Clone, Copy)]
 struct Line {
-    deed: Deed,
+    kind: MicroOpKind,
     key: i64,
     value: i64,
     session: i64,
@@ -49,9 +49,9 @@ struct Line {
 fn parse(mut text: &[u8]) -> Option<Vec<Line>> {
     let mut lines = Vec::with_capacity(text.len() / USUAL_BYTES);
     while !text.is_empty() {
-        let (deed, rest) = match text {
-            [b'r', b'(', rest @ ..] => (Deed::Read, rest),
-            [b'w', b'(', rest @ ..] => (Deed::Write, rest),
+        let (kind, rest) = match text {
+            [b'r', b'(', rest @ ..] => (MicroOpKind::Read, rest),
+            [b'w', b'(', rest @ ..] => (MicroOpKind::Write, rest),
             _ => return None,
         };
         let (key, rest) = number(rest, b',')?;
@@ -65,7 +65,7 @@ fn parse(mut text: &[u8]) -> Option<Vec<Line>> {
             _ => return None,
         };
         lines.push(Line {
-            deed,
+            kind,
             key,
             value,
             session,
@@ -86,7 +86,7 @@ struct Reader {
 impl Reader {
     fn take(&mut self, line: Line) -> Option<()> {
         if line.txn == FAILED {
-            if line.deed == Deed::Read {
+            if line.kind == MicroOpKind::Read {
                 return Some(());
             }
             self.begin(line.session, Outcome::Fail);
@@ -103,7 +103,7 @@ impl Reader {
         self.txns.micro_ops.push(MicroOp {
             value: line.value,
             key,
-            deed: line.deed,
+            kind: line.kind,
         });
         *self.txns.ends.last_mut()? = u32::try_from(self.txns.micro_ops.len()).ok()?;
         Some(())
@@ -158,8 +158,8 @@ mod tests {
                 "txn [[:r 1 5]]"
             ]
         );
-        let told: Vec<(u32, Outcome)> = txns.intervals().map(|txn| (txn.session, txn.outcome)).collect();
-        assert_eq!(told, [(0, Outcome::Ok), (0, Outcome::Fail), (1, Outcome::Ok)]);
+        let actual: Vec<(u32, Outcome)> = txns.intervals().map(|txn| (txn.session, txn.outcome)).collect();
+        assert_eq!(actual, [(0, Outcome::Ok), (0, Outcome::Fail), (1, Outcome::Ok)]);
         assert_eq!((txns.initial(), txns.has_times()), (Some(0), false));
         for other in [
             "",

@@ -71,7 +71,7 @@ fn what_is_understood_is_what_the_other_readers_say() {
             .wrapping_add(1_442_695_040_888_963_407);
         (seed >> 33) as usize % n
     };
-    let (mut understood, mut others) = (0, 0);
+    let (mut accepted, mut others) = (0, 0);
     for _ in 0..20_000 {
         let mut text: Vec<char> = PLAIN.chars().collect();
         for _ in 0..1 + random(3) {
@@ -93,10 +93,10 @@ fn what_is_understood_is_what_the_other_readers_say() {
         };
         let found: Vec<Call> = (0..txns.len() as u32).map(|at| txns.call(at)).collect();
         assert_eq!(Some(found), calls(&text).map(|calls| calls.calls), "{text}");
-        understood += 1;
+        accepted += 1;
     }
     assert!(
-        understood > 500 && others > 2_000,
-        "{understood} understood, {others} others"
+        accepted > 500 && others > 2_000,
+        "{accepted} understood, {others} others"
     );
 }

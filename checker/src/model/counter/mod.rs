@@ -7,7 +7,7 @@ use super::lower::{
 };
 use super::why::Case;
 use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
 
@@ -51,7 +51,7 @@ impl Model for Counter {
         !matches!(op, Op::Read(seen) if self.grows && seen <= count)
     }
 
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         // The rest of the time is for the search, which can also refute.
         Ok(beam::find(self.initial, ops, &budget.share(1, 2)).map(Shortcut::Linearizable))
     }

@@ -14,7 +14,7 @@ use super::lower::{
 use super::sequence::{EMPTY, Tree, UNREAD};
 use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call, value};
 use super::{Model, Shortcut, TimedOp};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::necessary::Access;
 
@@ -118,7 +118,7 @@ impl Model for KeyValue {
         Some(UNREAD)
     }
 
-    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, Spent> {
+    fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
         budget.spend_steps(ops.len(), 0)?;
         Ok(self.texts.as_ref().and_then(|_| epochs::decide(&self.tree, ops)))
     }

@@ -49,7 +49,7 @@ pub(super) use watch::check as watch;
 use super::BuiltIn;
 use super::lower::BadCall;
 use super::report::{CallReport, CallVerdict, CallsCounterexample};
-use crate::budget::{Budget, Spent, Undecided};
+use crate::budget::{Budget, LimitExceeded, Undecided};
 use crate::call::{Calls, Datum, Marks};
 use crate::consistency::Consistency;
 use crate::linearizable::Options;
@@ -102,7 +102,7 @@ pub(super) struct RuleInput<'a, S = Calls> {
 /// The reason why a rule did not finish.
 pub(super) enum Stop {
     Bad(BadCall),
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
     /// The source failed, and reports the cause itself.
     Unreadable,
 }
@@ -113,9 +113,9 @@ impl From<BadCall> for Stop {
     }
 }
 
-impl From<Spent> for Stop {
-    fn from(exceeded: Spent) -> Self {
-        Self::Spent(exceeded)
+impl From<LimitExceeded> for Stop {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::LimitExceeded(exceeded)
     }
 }
 
@@ -255,7 +255,7 @@ pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Resu
         }
         Ok(report) => return Ok(report),
         Err(Stop::Bad(bad)) => return Err(bad),
-        Err(Stop::Spent(exceeded)) => format!("{exceeded} before there was a verdict"),
+        Err(Stop::LimitExceeded(exceeded)) => format!("{exceeded} before there was a verdict"),
         Err(Stop::Unreadable) => "the history could not be read".to_owned(),
     };
     Ok(RuleReport {
@@ -274,7 +274,7 @@ pub(super) fn as_calls(report: RuleReport) -> CallReport {
         RuleVerdict::Valid => CallVerdict::Valid(Vec::new()),
         RuleVerdict::Invalid(violation) => CallVerdict::Invalid(Box::new(violation.counterexample)),
         RuleVerdict::Unknown(_) => CallVerdict::Unknown(Undecided {
-            exceeded: Spent::Inconclusive,
+            exceeded: LimitExceeded::Inconclusive,
             objects,
             of: objects,
             furthest: None,

@@ -16,7 +16,7 @@ use crate::certificate::{Certificate, Counted, Linearization, Proof, Refusal, ce
 use crate::counterexample::{Counterexample, EvidenceOp, Weakening};
 use crate::history::{Action, History, Key, Op, OpIndex, Outcome, ProcessId, Value};
 use crate::linearizable::{Options, check_linearizable};
-use crate::model::{BuiltIn, CallVerdict, Flaw, Model, TimedOp, check_calls, validate};
+use crate::model::{BuiltIn, CallVerdict, Model, OrderError, TimedOp, check_calls, validate};
 
 /// So many changes are made to each certificate.
 const CHANGES: u64 = 12;
@@ -419,9 +419,9 @@ fn an_order_with_too_many_states_is_not_decided() {
         validate(&Maybe, &(0..ops).map(op).collect::<Vec<_>>(), &order)
     };
     assert_eq!(verify(8), Ok(()));
-    let flaw = verify(16).expect_err("there are 2^16 sums");
-    assert_eq!(flaw, Flaw::TooManyStates(12));
-    assert!(Refusal::of_order(None, flaw).is_undecided());
+    let error = verify(16).expect_err("there are 2^16 sums");
+    assert_eq!(error, OrderError::TooManyStates(12));
+    assert!(Refusal::of_order(None, error).is_undecided());
 }
 
 /// Of two thousand transactions on a few lists the one matters that read too little, and the one that it did not see.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use splitbrain_checker::call::Calls;
-use splitbrain_checker::counterexample::{Counterexample, StepInWords};
+use splitbrain_checker::counterexample::{Counterexample, ExplainedStep};
 use splitbrain_checker::history::{History, OpIndex};
 use splitbrain_checker::model::CallsCounterexample;
 use splitbrain_reports::check::CheckedStep;
@@ -84,7 +84,7 @@ impl Explanation {
 
     /// Of a counterexample of registers.
     pub fn of_registers(history: &History, found: &Counterexample) -> Self {
-        let step = |step: StepInWords| CycleStep {
+        let step = |step: ExplainedStep| CycleStep {
             depth: step.depth,
             before: step.before.0,
             after: step.after.0,
@@ -111,7 +111,7 @@ impl Explanation {
                 .map(|algorithm| algorithm.name())
                 .collect(),
             cycle: found.cycle_on_a_line(history),
-            steps: found.cycle_in_words(history).into_iter().map(step).collect(),
+            steps: found.explain_cycle(history).into_iter().map(step).collect(),
             dead: dead.collect(),
             counts: BTreeMap::new(),
             is_custom: false,

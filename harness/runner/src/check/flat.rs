@@ -7,11 +7,11 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
 use splitbrain_checker::call::Calls;
-use splitbrain_checker::codec::{Deed, Transactions, read_plume, read_registers, read_transactions};
+use splitbrain_checker::codec::{MicroOpKind, Transactions, read_plume, read_registers, read_transactions};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_isolation::{Anomaly, Level, Report, Standing, check_transactions};
+use splitbrain_isolation::{Anomaly, Level, LevelVerdict, Report, check_transactions};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
 use super::isolation::{judged_by, limits, shown};
@@ -121,7 +121,7 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
     let limits = limits(&options.for_part(if is_last { 1 } else { 4 }));
     let report = check_transactions(txns, level, &limits)?;
     let has_time = !options.limits().time_limit.is_some_and(|left| left.is_zero());
-    if has_time && report.standing(level) == Some(Standing::Undecided) && !is_too_long(file) {
+    if has_time && report.verdict(level) == Some(LevelVerdict::Undecided) && !is_too_long(file) {
         return None;
     }
     let mut judged = match held(txns, &report).filter(|_| asked.is_none()) {
@@ -150,14 +150,14 @@ fn is_too_long(file: &Path) -> bool {
 }
 
 fn held(txns: &Transactions, report: &Report) -> Option<Judged> {
-    let is_held = report.standing(Level::STRICT) == Some(Standing::Held);
+    let is_held = report.verdict(Level::STRICT) == Some(LevelVerdict::Held);
     is_held.then(|| isolation::held(txns.len(), report.groups, None))
 }
 
 fn has_reads(txns: &Transactions) -> bool {
     let reads = |at: u32| {
         let mut ops = txns.micro_ops(at).iter();
-        ops.any(|op| !matches!(op.deed, Deed::Write | Deed::Append))
+        ops.any(|op| !matches!(op.kind, MicroOpKind::Write | MicroOpKind::Append))
     };
     let mut returned = (0..)
         .zip(txns.intervals())
@@ -167,9 +167,10 @@ fn has_reads(txns: &Transactions) -> bool {
 
 /// What [`BuiltIn::suggested`] says of the same calls.
 fn model(txns: &Transactions) -> BuiltIn {
-    let has =
-        |deed: Deed| (0..txns.len() as u32).any(|at| txns.micro_ops(at).iter().any(|op| op.deed == deed));
-    match has(Deed::Append) || (has(Deed::ReadList) && !has(Deed::Write)) {
+    let has = |kind: MicroOpKind| {
+        (0..txns.len() as u32).any(|at| txns.micro_ops(at).iter().any(|op| op.kind == kind))
+    };
+    match has(MicroOpKind::Append) || (has(MicroOpKind::ReadList) && !has(MicroOpKind::Write)) {
         true => BuiltIn::ListAppend,
         false => BuiltIn::MultiRegister,
     }

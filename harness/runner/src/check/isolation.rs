@@ -10,7 +10,7 @@ use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
 use splitbrain_isolation::{
-    Anomaly, Isolation, Level, Options, Order, Report, Standing, check_level, check_levels, prove,
+    Anomaly, Isolation, Level, LevelVerdict, Options, Order, Report, check_level, check_levels, prove,
 };
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
 
@@ -79,7 +79,7 @@ pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) ->
     let Some(Ok(report)) = has_transactions(model).then(|| check_levels(calls, limits)) else {
         return (None, true);
     };
-    let is_complete = Level::all().all(|level| report.standing(level) != Some(Standing::Undecided));
+    let is_complete = Level::all().all(|level| report.verdict(level) != Some(LevelVerdict::Undecided));
     (strongest(&report.strongest_held()), is_complete)
 }
 
@@ -216,13 +216,13 @@ pub(super) fn judged_by(
     level: Level,
     show: impl Fn(&Anomaly, &str) -> Counterexample,
 ) -> Judged {
-    let is_held = report.standing(level) == Some(Standing::Held);
+    let is_held = report.verdict(level) == Some(LevelVerdict::Held);
     let suspicious = report.suspicious.iter().filter(|_| is_held);
     let allowed: Vec<String> = suspicious.clone().map(ToString::to_string).collect();
     let anomaly = report.anomalies.first();
-    let (verdict, reason) = match report.standing(level) {
-        Some(Standing::Held) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
-        Some(Standing::Broken) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
+    let (verdict, reason) = match report.verdict(level) {
+        Some(LevelVerdict::Held) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
+        Some(LevelVerdict::Violated) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
         _ => {
             let whys = [&report.limit, &report.unclear].into_iter().flatten();
             let whys: Vec<&str> = whys.map(String::as_str).collect();
@@ -269,7 +269,7 @@ impl Strict {
     /// That they are: then they are linearizable, which is the same of transactions.
     pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
         let Self(report) = self;
-        if report.standing(Level::STRICT) != Some(Standing::Held) {
+        if report.verdict(Level::STRICT) != Some(LevelVerdict::Held) {
             return None;
         }
         Some(held(calls.calls.len(), report.groups, report.unused.as_deref()))
@@ -277,7 +277,7 @@ impl Strict {
 
     /// That they are not, with a cycle in the place of what a search would show.
     pub(crate) fn broken(&self, calls: &Calls) -> Option<Judged> {
-        let is_broken = self.0.standing(Level::STRICT) == Some(Standing::Broken);
+        let is_broken = self.0.verdict(Level::STRICT) == Some(LevelVerdict::Violated);
         is_broken.then(|| judged_by_calls(calls, &self.0, Level::STRICT))
     }
 }
@@ -380,7 +380,7 @@ impl IsolationReport {
         }
         // What the search takes may be more than this knows, such as a key that is a list here and a register there.
         let report = check_levels(calls, &limits_of_description(options, calls)).ok()?;
-        let is_known = |(_, standing): &(Level, Standing)| *standing != Standing::Undecided;
+        let is_known = |(_, standing): &(Level, LevelVerdict)| *standing != LevelVerdict::Undecided;
         report.levels.iter().any(is_known).then(|| Self::new(&report))
     }
 
@@ -406,7 +406,7 @@ impl IsolationReport {
         };
         Self {
             held: names(report.strongest_held()),
-            broken: names(report.weakest_broken()),
+            broken: names(report.weakest_violated()),
             anomalies: report.anomalies.iter().map(anomaly).collect(),
             incomplete: report.limit.is_some(),
         }

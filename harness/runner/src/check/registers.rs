@@ -156,7 +156,7 @@ fn by_versions(
         && found.class == AnomalyClass::NoLinearization
     {
         let steps = found
-            .cycle_in_words(history)
+            .explain_cycle(history)
             .into_iter()
             .filter(|step| step.depth == 0);
         let steps: Vec<String> = steps.map(|step| step.text).collect();
@@ -172,7 +172,7 @@ fn by_versions(
         certificate: certificate.map(Certified::Linearizability),
         reason: results::reason(&checked, history),
         undecided: match &checked {
-            Verdict::Unknown(UnknownReason::Spent(undecided)) => Some(Left::new(undecided)),
+            Verdict::Unknown(UnknownReason::LimitExceeded(undecided)) => Some(Left::new(undecided)),
             _ => None,
         },
         counterexample: found.map(|found| results::counterexample(found, mode.unwrap_or(""), wanted)),

@@ -99,11 +99,11 @@ pub(super) fn with_atomicity(mut figures: StalenessFigures, part: &History) -> S
     (figures.k_at_least, figures.k_at_most) = match k {
         KAtomicity::Least(k) => (Some(k), Some(k)),
         KAtomicity::Between { at_least, at_most } => (Some(at_least), at_most),
-        KAtomicity::Never | KAtomicity::Unjudged => (None, None),
+        KAtomicity::Never | KAtomicity::NotApplicable => (None, None),
     };
     figures.delta_ms = match delta {
         DeltaAtomicity::Least(ns) => Some(ns as f64 / 1e6),
-        DeltaAtomicity::Never | DeltaAtomicity::Unjudged => None,
+        DeltaAtomicity::Never | DeltaAtomicity::NotApplicable => None,
     };
     figures
 }

@@ -205,7 +205,7 @@ fn held(calls: &Calls) -> Judged {
 /// only a total order.
 pub(super) fn calls_of(history: &History, wanted: Consistency) -> Calls {
     let mut calls = to_calls(history);
-    (calls.has_times, calls.failed_cas_answers) =
+    (calls.has_times, calls.failed_cas_observes) =
         (!history.is_untimed, wanted.implies(Consistency::Sequential));
     for (call, op) in calls.calls.iter_mut().zip(&history.ops) {
         match (op.action, op.outcome, op.observed) {

@@ -6,7 +6,7 @@
 use std::process::ExitStatus;
 
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::process::{Death, Exited, Nodes as _, reason_for_exit};
+use splitbrain_nemesis::process::{Exited, Nodes as _, UnexpectedExit, reason_for_exit};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::EndedNode;
 
@@ -28,10 +28,10 @@ pub(crate) fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
 pub(crate) type Crash = (EndedNode, Option<ExitStatus>);
 
 /// The nodes that crashed, as the results record them.
-pub(crate) fn ended(deaths: &[Death]) -> Vec<EndedNode> {
-    let node = |death: &Death| EndedNode {
+pub(crate) fn ended(deaths: &[UnexpectedExit]) -> Vec<EndedNode> {
+    let node = |death: &UnexpectedExit| EndedNode {
         node: death.node.to_string(),
-        how: death.ending(),
+        how: death.describe_status(),
         last_lines: death.last_lines.clone(),
     };
     deaths.iter().map(node).collect()

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use splitbrain_nemesis::commands::FaultCommands;
-use splitbrain_nemesis::process::Death;
+use splitbrain_nemesis::process::UnexpectedExit;
 use splitbrain_systems::System;
 
 use super::nodes::Cluster;
@@ -46,7 +46,7 @@ pub(crate) trait Deployment: Debug + Send + Sync {
     fn start(&self, cluster: &Cluster) -> Result<()>;
 
     /// Ends every effect of the run on the nodes. Returns those that had crashed, also after an error.
-    fn stop(&self, cluster: &Cluster) -> (Vec<Death>, Result<()>);
+    fn stop(&self, cluster: &Cluster) -> (Vec<UnexpectedExit>, Result<()>);
 
     /// The commands that inject its faults, unless the nemesis does that itself.
     fn fault_commands(&self) -> Option<&dyn FaultCommands> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FaultKind;
@@ -32,7 +32,8 @@ pub fn suits(kind: FaultKind, system: &dyn System) -> bool {
         }
         _ => true,
     };
-    of_system && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&Facility::Disks))
+    of_system
+        && (system.properties().needs_real_disks.is_none() || !kind.needs().contains(&HostFeature::Disks))
 }
 
 /// Whether the type is injected without being named. The others may legitimately stop a node, or have no visible effect.
@@ -56,7 +57,10 @@ pub fn host_lacks(kind: FaultKind, system: &dyn System, probe: &Probe) -> Option
         Clocks::Preload if find_faketime().is_none() => Some("libfaketime is not installed".to_owned()),
         _ => None,
     };
-    let mut lacks = kind.needs().iter().filter_map(|facility| probe.lacks(*facility));
+    let mut lacks = kind
+        .needs()
+        .iter()
+        .filter_map(|facility| probe.unavailable(*facility));
     of_clocks.or_else(|| lacks.next().map(ToString::to_string))
 }
 

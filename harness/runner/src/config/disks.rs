@@ -1,6 +1,6 @@
 //! Disk faults, which need a FUSE file system for each node.
 
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::System;
 
@@ -10,7 +10,7 @@ use crate::failure::contradiction;
 
 impl Test {
     /// The host features that its faults of this type need.
-    pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [Facility] {
+    pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [HostFeature] {
         let scheduled = self.schedule.events.iter().map(|fault| fault.variant);
         let variants = self.fault_variants.iter().copied().chain(scheduled);
         let needs = variants.filter(|it| it.kind() == kind).map(FaultVariant::needs);
@@ -23,7 +23,7 @@ impl Test {
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage), with the reason.
 pub(super) fn disks_can_fail(system: &dyn System, test: &Test) -> Result<()> {
-    let needs_disks = |kind: &&FaultKind| test.needs_of(**kind).contains(&Facility::Disks);
+    let needs_disks = |kind: &&FaultKind| test.needs_of(**kind).contains(&HostFeature::Disks);
     match (
         system.properties().needs_real_disks,
         test.nemesis.iter().find(needs_disks),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Intervals, Mixture, Schedule, UpgradeVariant};
 use splitbrain_systems::System;
 
@@ -133,7 +133,7 @@ fn check_triggers(test: &Test, system: &dyn System) -> Result<()> {
     }
     match properties
         .needs_real_disks
-        .filter(|_| schedule.needs(Facility::Disks))
+        .filter(|_| schedule.needs(HostFeature::Disks))
     {
         Some(reason) => Err(contradiction(format!(
             "file triggers are impossible with {name}: {reason}; wait for another event"

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 
 use super::test_file::Test;
 use crate::failure::{Result, contradiction};
@@ -108,14 +108,18 @@ impl Test {
     }
 
     /// What these options need of the host.
-    pub(crate) fn latency_needs(&self) -> impl Iterator<Item = (String, Facility)> {
+    pub(crate) fn latency_needs(&self) -> impl Iterator<Item = (String, HostFeature)> {
         [
-            (self.latency.is_some(), "option --latency", Facility::Queues),
-            (self.read_cost.is_some(), "option --read-cost", Facility::Queues),
+            (self.latency.is_some(), "option --latency", HostFeature::Queues),
+            (
+                self.read_cost.is_some(),
+                "option --read-cost",
+                HostFeature::Queues,
+            ),
             (
                 self.counts_syncs(),
                 "count of syncs, which --read-cost=network omits,",
-                Facility::Disks,
+                HostFeature::Disks,
             ),
         ]
         .into_iter()

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{ClockOrder, ClockReading, Nodes as _};
+use splitbrain_nemesis::process::{ClockCommand, ClockReading, Nodes as _};
 use splitbrain_reports::results::NemesisEvent;
 
 use crate::cluster::nodes::Cluster;
@@ -44,7 +44,7 @@ impl ClockReader {
                     let Some(control) = cluster.processes().clock(node) else {
                         continue;
                     };
-                    let Ok(reading) = control.order(ClockOrder::Show, TIMEOUT) else {
+                    let Ok(reading) = control.execute(ClockCommand::Show, TIMEOUT) else {
                         continue;
                     };
                     let before = first.entry(node).or_insert(reading);
@@ -79,7 +79,7 @@ fn gained(node: Node, before: &ClockReading, now: &ClockReading, clock: Clock) -
         true => (0, 0),
         false => {
             let bounds = now.gained_since(before);
-            (bounds.least_us.floor() as i64, bounds.most_us.ceil() as i64)
+            (bounds.min_us.floor() as i64, bounds.max_us.ceil() as i64)
         }
     };
     NemesisEvent::Clock {

@@ -4,7 +4,7 @@ use std::io;
 
 use nix::libc::EAFNOSUPPORT;
 use splitbrain_checker::history::History;
-use splitbrain_nemesis::network::ear::{Ear, Heard};
+use splitbrain_nemesis::network::capture::{CapturedSegments, PacketCapture};
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::record::Recorded;
@@ -15,17 +15,17 @@ use crate::report::coverage::{Observed, Sights};
 use crate::store::RunFolder;
 
 /// Listens from now on, if that is asked for.
-pub(super) fn begin(test: &Test, clock: Clock) -> Option<io::Result<Ear>> {
-    test.sights.then(|| Ear::open(move || clock.now_ns()))
+pub(super) fn begin(test: &Test, clock: Clock) -> Option<io::Result<PacketCapture>> {
+    test.sights.then(|| PacketCapture::open(move || clock.now_ns()))
 }
 
 /// Listens no more.
-pub(super) fn end(ear: io::Result<Ear>) -> io::Result<Heard> {
-    ear.and_then(Ear::close)
+pub(super) fn end(ear: io::Result<PacketCapture>) -> io::Result<CapturedSegments> {
+    ear.and_then(PacketCapture::close)
 }
 
 /// Says why nothing was heard, if that was asked for and failed.
-pub(super) fn note(heard: Option<&io::Result<Heard>>) -> Option<String> {
+pub(super) fn note(heard: Option<&io::Result<CapturedSegments>>) -> Option<String> {
     let error = heard?.as_ref().err()?;
     let mend = match error.raw_os_error() {
         Some(EAFNOSUPPORT) => "; `sudo modprobe af_packet` loads the missing kernel module",
@@ -69,7 +69,7 @@ pub(super) fn write(
             store(&only_files)
         };
     };
-    let nothing = Heard::default();
+    let nothing = CapturedSegments::default();
     let load_end_ns = after.load_end_ns;
     let sights = Sights::collect(Observed {
         heard: heard.as_ref().unwrap_or(&nothing),

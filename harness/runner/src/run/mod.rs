@@ -36,7 +36,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use serde::Serialize;
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError, SubordinateIds};
 use splitbrain_reports::results::{RunResults, RunVerdict};
@@ -215,20 +215,21 @@ fn preflight(test: &Test) -> Result<()> {
         .trigger_needs()
         .into_iter()
         .map(|(event, facility)| (format!("trigger {event}"), facility));
-    let needs: Vec<(String, Facility)> = of_faults.chain(of_triggers).chain(test.latency_needs()).collect();
+    let needs: Vec<(String, HostFeature)> =
+        of_faults.chain(of_triggers).chain(test.latency_needs()).collect();
     if needs.is_empty() || !Kind::of(test).is_sandboxed {
         return Ok(());
     }
-    let facilities: Vec<Facility> = needs.iter().map(|(_, facility)| *facility).collect();
+    let facilities: Vec<HostFeature> = needs.iter().map(|(_, facility)| *facility).collect();
     let probe = sandbox::probe_only(&facilities).map_err(|error| no_sandbox(&error))?;
-    if let Err(error) = &probe.world {
+    if let Err(error) = &probe.sandbox {
         return Err(no_sandbox(error));
     }
     for (what, facility) in needs {
-        if let Some(error) = probe.lacks(facility) {
+        if let Some(error) = probe.unavailable(facility) {
             return Err(Failure::Host {
                 problem: format!("the {what} is impossible here: {error}"),
-                mend: error.mend().map(str::to_owned),
+                mend: error.fix().map(str::to_owned),
             });
         }
     }
@@ -236,7 +237,7 @@ fn preflight(test: &Test) -> Result<()> {
 }
 
 fn no_sandbox(error: &SandboxError) -> Failure {
-    let mend = error.mend().map(str::to_owned);
+    let mend = error.fix().map(str::to_owned);
     Failure::Host {
         problem: format!("no sandbox: {error}"),
         mend,

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::data::CorruptedFile;
 use splitbrain_nemesis::events::FileEvent;
-use splitbrain_nemesis::network::ear::Heard;
+use splitbrain_nemesis::network::capture::CapturedSegments;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{Death, RecordedExit};
+use splitbrain_nemesis::process::{RecordedExit, UnexpectedExit};
 use splitbrain_reports::build::Build;
 
 use super::live::{Aftermath, Stage};
@@ -38,7 +38,7 @@ pub(super) struct Recorded {
     pub(super) after: Aftermath,
     pub(super) tally: Tally,
     pub(super) log: Arc<NemesisLog>,
-    pub(super) deaths: Vec<Death>,
+    pub(super) deaths: Vec<UnexpectedExit>,
     /// The exits that were not crashes.
     pub(super) exits: Vec<RecordedExit>,
     /// The names of the nodes that ran with corrupted files.
@@ -47,7 +47,7 @@ pub(super) struct Recorded {
     /// The faults that may remain in an existing cluster, and how to heal them.
     pub(super) unhealed: Option<String>,
     /// What the nodes said to each other, if somebody was to listen.
-    pub(super) heard: Option<std::io::Result<Heard>>,
+    pub(super) heard: Option<std::io::Result<CapturedSegments>>,
     /// Their file operations, likewise.
     pub(super) file_events: Vec<FileEvent>,
     pub(super) has_abandoned_schedule: bool,

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
-use splitbrain_nemesis::process::{fatal_message, how_it_ended};
+use splitbrain_nemesis::process::{describe_exit_status, fatal_message};
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::EndedNode;
 
@@ -36,7 +36,7 @@ fn identity((node, status): &Crash, directories: &[PathBuf]) -> String {
     // Without a status, the name of the program distinguishes crashes.
     let how = status.map_or_else(
         || node.how.trim_start_matches(&node.node).to_owned(),
-        how_it_ended,
+        describe_exit_status,
     );
     let Some(message) = crash_message(&node.last_lines).or_else(|| go_fatal(*status, &node.last_lines))
     else {

@@ -2,7 +2,7 @@
 
 use splitbrain_drivers::secrets::{Length, MASK, truncated};
 use splitbrain_nemesis::process::{
-    Death, ExitClass, RecordedExit, how_it_ended, is_program_error, reason_for_exit,
+    ExitClass, RecordedExit, UnexpectedExit, describe_exit_status, is_program_error, reason_for_exit,
 };
 use splitbrain_reports::assessment::Warning;
 
@@ -18,7 +18,7 @@ fn describe(exit: &RecordedExit, remark: &str) -> String {
         1 => String::new(),
         count => format!("{count} times; "),
     };
-    format!("{} ({times}{remark})", exit.death.in_short())
+    format!("{} ({times}{remark})", exit.exit.summary())
 }
 
 /// A note for each expected exit.
@@ -43,11 +43,15 @@ fn unexplained(exits: &[RecordedExit]) -> impl Iterator<Item = &RecordedExit> {
 }
 
 /// The line of the user's system file that would declare the crashes and the unexplained exits.
-pub(crate) fn declaration_hint(test: &Test, crashes: &[Death], exits: &[RecordedExit]) -> Option<String> {
+pub(crate) fn declaration_hint(
+    test: &Test,
+    crashes: &[UnexpectedExit],
+    exits: &[RecordedExit],
+) -> Option<String> {
     let file = test
         .spec()
         .filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
-    let deaths = crashes.iter().chain(unexplained(exits).map(|exit| &exit.death));
+    let deaths = crashes.iter().chain(unexplained(exits).map(|exit| &exit.exit));
     let mut patterns = file.expected_exits.clone();
     for pattern in deaths
         .filter(|death| !is_program_error(death.status))
@@ -66,7 +70,7 @@ pub(crate) fn declaration_hint(test: &Test, crashes: &[Death], exits: &[Recorded
 }
 
 /// A pattern for the longest part of the message that has no number, path or secret, or else for the status.
-fn pattern(death: &Death) -> String {
+fn pattern(death: &UnexpectedExit) -> String {
     let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
     let is_variable = |c: char| c.is_ascii_digit() || c.is_control() || c == '/';
     // The reason can join two lines, and a pattern is matched against one.
@@ -82,7 +86,7 @@ fn pattern(death: &Death) -> String {
         .filter(|part| part.len() >= PATTERN_CHARS_MIN)
     {
         Some(part) => regex_lite::escape(part),
-        None => regex_lite::escape(&how_it_ended(death.status)) + "$",
+        None => regex_lite::escape(&describe_exit_status(death.status)) + "$",
     }
 }
 
@@ -104,7 +108,7 @@ mod tests {
             ),
             ("bye", "exited with status 3$"),
         ] {
-            let death = Death {
+            let death = UnexpectedExit {
                 node: Node(1),
                 pid: 7,
                 program: Some("db".to_owned()),

@@ -2,9 +2,9 @@
 
 use nix::libc::SIGSEGV;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::faults::Effects;
-use splitbrain_nemesis::process::{Death, reported_signal};
+use splitbrain_nemesis::host_feature::HostFeature;
+use splitbrain_nemesis::process::{UnexpectedExit, reported_signal};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
@@ -44,7 +44,7 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
         let advice = Some("`splitbrain doctor` shows how to enable these faults".to_owned());
         limits.push(Limit::of_configuration("unavailable-fault", sentence, advice));
     }
-    if test.schedule.needs(Facility::Disks) {
+    if test.schedule.needs(HostFeature::Disks) {
         let names = container::without_volumes(test).0.join(", ");
         let detail = format!("disk faults do not affect containers without a volume of their own: {names}");
         limits.extend((!names.is_empty()).then(|| Limit::of_configuration("volumes", detail, None)));
@@ -151,7 +151,7 @@ pub(crate) fn of_http() -> impl Iterator<Item = Limit> {
 pub(crate) fn of_failed_loads(
     effects: &[(String, Effects)],
     faults: &[FaultRecord],
-    deaths: &[Death],
+    deaths: &[UnexpectedExit],
     exit_ns: impl Fn(&str) -> Option<u64>,
 ) -> Vec<Limit> {
     const NOTICE_NS: u64 = 1_000_000_000;
@@ -160,7 +160,7 @@ pub(crate) fn of_failed_loads(
         let advice = "if the server forks workers, add their crash message to `forbidden-logs`".to_owned();
         Limit::of_configuration("memory-new-processes", detail, Some(advice))
     });
-    let is_doubtful = |death: &Death| {
+    let is_doubtful = |death: &UnexpectedExit| {
         let node = death.node.to_string();
         // The exit may be noticed only after the healing.
         let is_active = |fault: &FaultRecord| {
@@ -254,7 +254,7 @@ mod tests {
                 stop_ns: Some(1),
                 ..FaultRecord::default()
             };
-            let death = Death {
+            let death = UnexpectedExit {
                 node: splitbrain_nemesis::node::Node(1),
                 pid: 2,
                 program: None,

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use splitbrain_checker::history::{History, Op, Outcome};
 use splitbrain_nemesis::events::FileEvent;
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::CutShape;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, Request, Scope};
 use splitbrain_reports::results::{Condition, FaultRecord};
@@ -41,7 +41,7 @@ fn is_of(fault: &FaultRecord, test: impl Fn(FaultKind) -> bool) -> bool {
 
 /// Corruption on a minority needs no FUSE disk, and has the condition `corruption-read`.
 fn is_of_disks(fault: &FaultRecord) -> bool {
-    is_of(fault, |kind| kind.needs().contains(&Facility::Disks)) && !corrupts_minority(fault)
+    is_of(fault, |kind| kind.needs().contains(&HostFeature::Disks)) && !corrupts_minority(fault)
 }
 
 fn cuts_clients(fault: &FaultRecord) -> bool {

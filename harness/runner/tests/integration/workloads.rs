@@ -12,7 +12,7 @@ use splitbrain_runner::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
 use splitbrain_runner::history::{Buffer, Event, Response};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::objects::Refused;
-use splitbrain_service::{Answer, Command, Registers};
+use splitbrain_service::{Command, Registers, Response as ServiceResponse};
 use splitbrain_workloads::ops::Ops;
 use splitbrain_workloads::{Thread, WORKLOADS, Workload};
 
@@ -20,8 +20,8 @@ use splitbrain_workloads::{Thread, WORKLOADS, Workload};
 fn serve(state: &mut Registers, version: u64, request: &Map<String, Value>) -> Option<Map<String, Value>> {
     let Asked { steps, form } = asked(request).unwrap();
     match state.execute(Version(version), Command::Steps(steps)) {
-        Answer::Steps(brought) => Some(form.answer(brought)),
-        Answer::Refused(Refused::Held(_)) => None,
+        ServiceResponse::Steps(brought) => Some(form.answer(brought)),
+        ServiceResponse::Refused(Refused::Held(_)) => None,
         other => panic!("{request:?} brought {other:?}"),
     }
 }

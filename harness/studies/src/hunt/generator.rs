@@ -344,7 +344,7 @@ mod tests {
 
     use std::collections::BTreeSet;
 
-    use splitbrain_nemesis::facility::Facility;
+    use splitbrain_nemesis::host_feature::HostFeature;
     use splitbrain_nemesis::schedule::{EventKind, FileOp, ScheduledFault, Trigger};
 
     use super::*;
@@ -383,10 +383,13 @@ mod tests {
                 "{trial:?}"
             );
             assert!(
-                field.sees_messages || !schedule.needs(Facility::Queues),
+                field.sees_messages || !schedule.needs(HostFeature::Queues),
                 "{trial:?}"
             );
-            assert!(field.sees_files || !schedule.needs(Facility::Disks), "{trial:?}");
+            assert!(
+                field.sees_files || !schedule.needs(HostFeature::Disks),
+                "{trial:?}"
+            );
             let mut workloads = trial.load.iter().filter(|(flag, _)| flag == "workload");
             assert!(
                 workloads.all(|(_, name)| field.workloads.iter().any(|it| it.name == name)),

@@ -209,13 +209,13 @@ mod tests {
             {:process 1, :type :invoke, :f :poll, :value [[:poll]], :time 5, :index 4}
             {:process 1, :type :ok, :f :poll, :value [[:poll {}]], :time 6, :index 5}"#,
         );
-        let told = |at: usize| shortened(&calls[at], &[&calls[0]]).unwrap();
-        assert_eq!(told(0), "send 17 to log 3 -> offset 42");
+        let abbreviated = |at: usize| shortened(&calls[at], &[&calls[0]]).unwrap();
+        assert_eq!(abbreviated(0), "send 17 to log 3 -> offset 42");
         assert_eq!(
-            told(1),
+            abbreviated(1),
             "poll -> 2 messages of log 3, at offsets 41 to 43, without 17"
         );
-        assert_eq!(told(2), "poll -> no message");
+        assert_eq!(abbreviated(2), "poll -> no message");
     }
 
     #[test]
@@ -228,9 +228,12 @@ mod tests {
             {:process 1, :type :invoke, :f :watch, :value 10, :time 5, :index 4}
             {:process 1, :type :ok, :f :watch, :value [], :time 6, :index 5}",
         );
-        let told = |at: usize| shortened(&calls[at], &[]).unwrap();
-        assert_eq!(told(0), "put 17 under 3 -> revision 9");
-        assert_eq!(told(1), "watch from revision 4 -> 2 changes, at revisions 4 to 9");
-        assert_eq!(told(2), "watch from revision 10 -> no change");
+        let abbreviated = |at: usize| shortened(&calls[at], &[]).unwrap();
+        assert_eq!(abbreviated(0), "put 17 under 3 -> revision 9");
+        assert_eq!(
+            abbreviated(1),
+            "watch from revision 4 -> 2 changes, at revisions 4 to 9"
+        );
+        assert_eq!(abbreviated(2), "watch from revision 10 -> no change");
     }
 }

@@ -8,7 +8,7 @@ use super::{Effect, OWN_RULE, Op, OpGenerator, Ops, expect, field, no_greeting, 
 use crate::{Mix, Model, Random, Thread};
 
 /// The maximum amount of a transfer.
-const MOST: u64 = 5;
+const AMOUNT_MAX: u64 = 5;
 
 /// Transfers and reads of accounts that start at 0 and can be overdrawn.
 pub const BANK: Ops = Ops {
@@ -57,7 +57,7 @@ impl OpGenerator for Bank {
         let from = self.random.below(count);
         // A different account, if there is more than one.
         let to = (from + 1 + self.random.below((count - 1).max(1))) % count;
-        let amount = 1 + self.random.below(MOST);
+        let amount = 1 + self.random.below(AMOUNT_MAX);
         let [from, to] = [from, to].map(|account| Value::from(account.to_string()));
         Op {
             f: "transfer",
@@ -71,19 +71,19 @@ impl OpGenerator for Bank {
         }
     }
 
-    fn complete(&mut self, _thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, _thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         match op.effect {
             Effect::Reads => {
                 let fits = |held: &Value| {
                     let held = held.as_object();
                     held.is_some_and(|held| held.len() == self.mix.keys && held.values().all(Value::is_i64))
                 };
-                let held = field(answer, "read_ok", "value", "the balance of each account", fits)?;
+                let held = field(response, "read_ok", "value", "the balance of each account", fits)?;
                 let mut balances = held.as_object().into_iter().flatten();
                 self.has_read_back |= balances.any(|(_, balance)| *balance != 0);
                 Ok(held.clone())
             }
-            _ => expect(answer, "transfer_ok").map(|()| op.value.clone()),
+            _ => expect(response, "transfer_ok").map(|()| op.value.clone()),
         }
     }
 

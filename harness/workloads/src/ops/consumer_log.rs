@@ -133,16 +133,16 @@ impl OpGenerator for ConsumerLogs {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         let consumer = self.consumers.entry(thread).or_default();
         match op.f {
             "send" => {
-                let completion = sent(op, answer)?;
+                let completion = sent(op, response)?;
                 self.acknowledged.extend(op.value[0][2].as_u64());
                 return Ok(completion);
             }
             "poll" => {
-                let logs = polled(answer)?;
+                let logs = polled(response)?;
                 for (log, messages) in logs.as_object().into_iter().flatten() {
                     let messages = messages.as_array().into_iter().flatten();
                     self.polled
@@ -156,7 +156,7 @@ impl OpGenerator for ConsumerLogs {
                 return Ok(json!([["poll", logs]]));
             }
             "commit" => {
-                expect(answer, "commit_offsets_ok")?;
+                expect(response, "commit_offsets_ok")?;
                 self.commits.1 = true;
             }
             _ => {
@@ -165,7 +165,8 @@ impl OpGenerator for ConsumerLogs {
                         .is_some_and(|all| all.values().all(|it| it.is_i64() || it.is_u64()))
                 };
                 let name = ("list_committed_offsets_ok", "offsets");
-                let committed = collection(answer, name, "an integer for each log", json!({}), are_offsets)?;
+                let committed =
+                    collection(response, name, "an integer for each log", json!({}), are_offsets)?;
                 self.lists.1 = true;
                 let position = |log: &str| consumer.positions.get(log).copied().or(committed[log].as_u64());
                 let logs = op
@@ -244,8 +245,8 @@ mod tests {
 
     const THREAD: Thread = Thread(0);
 
-    fn respond(logs: &mut ConsumerLogs, op: &Op, answer: &Value) -> Value {
-        logs.complete(THREAD, op, answer.as_object().unwrap()).unwrap()
+    fn respond(logs: &mut ConsumerLogs, op: &Op, response: &Value) -> Value {
+        logs.complete(THREAD, op, response.as_object().unwrap()).unwrap()
     }
 
     fn next_of(logs: &mut ConsumerLogs, f: &str) -> Op {

@@ -89,10 +89,10 @@ impl OpGenerator for Counter {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         match op.effect {
             Effect::Reads => {
-                let value = field(answer, "read_ok", "value", "an integer", Value::is_i64)?;
+                let value = field(response, "read_ok", "value", "an integer", Value::is_i64)?;
                 self.lag.record(
                     thread,
                     value.as_i64().is_some_and(|it| !self.expected.contains(&it)),
@@ -100,7 +100,7 @@ impl OpGenerator for Counter {
                 Ok(value.clone())
             }
             _ => {
-                expect(answer, "add_ok")?;
+                expect(response, "add_ok")?;
                 self.acknowledged += op.value.as_i64().unwrap_or_default();
                 Ok(op.value.clone())
             }

@@ -38,8 +38,13 @@ impl OpGenerator for Ids {
         }
     }
 
-    fn complete(&mut self, _thread: Thread, _op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-        field(answer, "generate_ok", "id", "an id", |id| !id.is_null()).cloned()
+    fn complete(
+        &mut self,
+        _thread: Thread,
+        _op: &Op,
+        response: &Map<String, Value>,
+    ) -> Result<Value, String> {
+        field(response, "generate_ok", "id", "an id", |id| !id.is_null()).cloned()
     }
 
     fn last(&mut self, _thread: Thread, _before: Option<&Value>) -> Option<Op> {
@@ -61,8 +66,13 @@ impl OpGenerator for Echo {
         }
     }
 
-    fn complete(&mut self, _thread: Thread, _op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-        field(answer, "echo_ok", "echo", "the payload that was sent", |_| true).cloned()
+    fn complete(
+        &mut self,
+        _thread: Thread,
+        _op: &Op,
+        response: &Map<String, Value>,
+    ) -> Result<Value, String> {
+        field(response, "echo_ok", "echo", "the payload that was sent", |_| true).cloned()
     }
 
     fn last(&mut self, _thread: Thread, _before: Option<&Value>) -> Option<Op> {

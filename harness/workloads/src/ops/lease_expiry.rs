@@ -100,23 +100,23 @@ impl OpGenerator for Leases {
         op("grant", self.last_key, TTL_MS.into(), request("grant", fields))
     }
 
-    fn complete(&mut self, _thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, _thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         let Some(Mark::Of(key)) = op.mark else {
             unreachable!("every operation has a key");
         };
         if op.f == "grant" {
-            let ttl_ms = field(answer, "grant_ok", "ttl_ms", "an integer", Value::is_u64)?;
+            let ttl_ms = field(response, "grant_ok", "ttl_ms", "an integer", Value::is_u64)?;
             // A new leader may restart all leases, which without terms would look like a late expiry.
-            let term = field(answer, "grant_ok", "leader_term", "an integer", Value::is_u64)?;
+            let term = field(response, "grant_ok", "leader_term", "an integer", Value::is_u64)?;
             self.held
-                .insert(key, answer.get("lease").cloned().unwrap_or_default());
+                .insert(key, response.get("lease").cloned().unwrap_or_default());
             if self.renewals.len() < RENEWED_MAX {
                 self.renewals.insert(key, 1 + self.random.below(RENEWALS_MAX));
             }
             return Ok(json!({"ttl": ttl_ms, "term": term}));
         }
         let kind = if op.f == "renew" { "renew_ok" } else { "lookup_ok" };
-        let is_held = field(answer, kind, "held", "a boolean", Value::is_boolean)?;
+        let is_held = field(response, kind, "held", "a boolean", Value::is_boolean)?;
         if is_held == false {
             self.held.remove(&key);
             self.renewals.remove(&key);

@@ -49,7 +49,7 @@ struct Locks {
     is_fenced: bool,
     holders: HashMap<Thread, Holder>,
     /// The lock that each thread is requesting.
-    wanted: HashMap<Thread, u64>,
+    requested: HashMap<Thread, u64>,
     registers: Vec<Register>,
 }
 
@@ -66,11 +66,11 @@ struct Register {
 struct Holder {
     lock: u64,
     token: i64,
-    next: Deed,
+    next: LockStep,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Deed {
+enum LockStep {
     Read,
     Write(i64),
     Release,
@@ -82,7 +82,7 @@ impl Locks {
             random: Random::new(seed, "workload"),
             is_fenced,
             holders: HashMap::new(),
-            wanted: HashMap::new(),
+            requested: HashMap::new(),
             registers: vec![Register::default(); mix.keys],
         }
     }
@@ -102,15 +102,15 @@ impl OpGenerator for Locks {
     fn next(&mut self, thread: Thread, _reader: bool) -> Op {
         let Some(Holder { lock, token, next }) = self.holders.get(&thread).copied() else {
             let lock = self.random.below(self.registers.len() as u64);
-            self.wanted.insert(thread, lock);
+            self.requested.insert(thread, lock);
             let lease_ms = LEASE.as_millis() as u64;
             let fields = [("key", lock.into()), ("lease_ms", lease_ms.into())];
             return op("acquire", lock, lease_ms.into(), request("acquire", fields));
         };
         match next {
-            Deed::Read => op("read", lock, Value::Null, None),
-            Deed::Write(value) => op("write", lock, value.into(), None),
-            Deed::Release => {
+            LockStep::Read => op("read", lock, Value::Null, None),
+            LockStep::Write(value) => op("write", lock, value.into(), None),
+            LockStep::Release => {
                 self.holders.remove(&thread);
                 let fields = [("key", lock.into()), ("token", token.into())];
                 op("release", lock, token.into(), request("release", fields))
@@ -118,18 +118,18 @@ impl OpGenerator for Locks {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         if op.f != "acquire" {
-            return expect(answer, "release_ok").map(|()| op.value.clone());
+            return expect(response, "release_ok").map(|()| op.value.clone());
         }
-        let told = field(answer, "acquire_ok", "token", "an integer", Value::is_i64)?;
+        let token = field(response, "acquire_ok", "token", "an integer", Value::is_i64)?;
         let holder = Holder {
-            lock: self.wanted.remove(&thread).unwrap_or_default(),
-            token: told.as_i64().unwrap_or_default(),
-            next: Deed::Read,
+            lock: self.requested.remove(&thread).unwrap_or_default(),
+            token: token.as_i64().unwrap_or_default(),
+            next: LockStep::Read,
         };
         self.holders.insert(thread, holder);
-        Ok(told.clone())
+        Ok(token.clone())
     }
 
     fn takes(&mut self, op: &Op) -> Duration {
@@ -145,7 +145,7 @@ impl OpGenerator for Locks {
             return Err("the client does not hold the lock".to_owned());
         };
         let register = &mut self.registers[holder.lock as usize];
-        holder.next = Deed::Release;
+        holder.next = LockStep::Release;
         if self.is_fenced && holder.token < register.greatest {
             return Err(format!(
                 "the register has seen the token {}, and {} is older",
@@ -155,7 +155,7 @@ impl OpGenerator for Locks {
         register.greatest = register.greatest.max(holder.token);
         match op.value.as_i64() {
             Some(value) => register.value = value,
-            None => holder.next = Deed::Write(register.value + 1),
+            None => holder.next = LockStep::Write(register.value + 1),
         }
         Ok(register.value.into())
     }

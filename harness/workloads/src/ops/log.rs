@@ -63,8 +63,8 @@ pub(super) fn poll(offsets: &BTreeMap<String, u64>) -> Op {
 }
 
 /// The completion of a [`send`].
-pub(super) fn sent(op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-    let offset = field(answer, "send_ok", "offset", "an integer", Value::is_u64)?;
+pub(super) fn sent(op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
+    let offset = field(response, "send_ok", "offset", "an integer", Value::is_u64)?;
     Ok(json!([["send", op.value[0][1], [offset, op.value[0][2]]]]))
 }
 
@@ -74,7 +74,7 @@ pub(super) fn offset(message: &Value) -> Option<u64> {
 }
 
 /// The messages in the response to a [`poll`], by log.
-pub(super) fn polled(answer: &Map<String, Value>) -> Result<Value, String> {
+pub(super) fn polled(response: &Map<String, Value>) -> Result<Value, String> {
     let is_log = |log: &Value| {
         log.is_null()
             || log
@@ -83,7 +83,7 @@ pub(super) fn polled(answer: &Map<String, Value>) -> Result<Value, String> {
     };
     let are_logs = |logs: &Value| logs.as_object().is_some_and(|logs| logs.values().all(is_log));
     let what = "lists of [offset, message] by log";
-    let mut logs = collection(answer, ("poll_ok", "msgs"), what, json!({}), are_logs)?;
+    let mut logs = collection(response, ("poll_ok", "msgs"), what, json!({}), are_logs)?;
     if let Some(logs) = logs.as_object_mut() {
         logs.retain(|_, log| !log.is_null());
     }
@@ -159,15 +159,15 @@ impl OpGenerator for Logs {
         )
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         if op.f == "send" {
-            let sent = sent(op, answer)?;
+            let sent = sent(op, response)?;
             if let Some([is_acknowledged, _]) = self.message(&op.value[0][2]) {
                 *is_acknowledged = true;
             }
             return Ok(sent);
         }
-        let messages = polled(answer)?;
+        let messages = polled(response)?;
         for (log, messages) in messages.as_object().into_iter().flatten() {
             for pair in messages.as_array().into_iter().flatten() {
                 if let Some([_, is_polled]) = self.message(&pair[1]) {
@@ -275,8 +275,9 @@ mod tests {
         let _ = logs.next(thread, true);
         let poll = logs.next(thread, true);
         let offset = |op: &Op| op.request.as_ref().unwrap()["offsets"]["0"].clone();
-        let answer = json!({"type": "poll_ok", "msgs": {"0": [[0, 7], [1, 8]]}});
-        logs.complete(thread, &poll, answer.as_object().unwrap()).unwrap();
+        let response = json!({"type": "poll_ok", "msgs": {"0": [[0, 7], [1, 8]]}});
+        logs.complete(thread, &poll, response.as_object().unwrap())
+            .unwrap();
         assert_eq!(
             (offset(&poll), offset(&logs.again(thread, &poll))),
             (0.into(), 2.into())

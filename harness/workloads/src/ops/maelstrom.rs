@@ -5,7 +5,7 @@ use splitbrain_checker::history::{self, Action, Key};
 
 use super::consumer_log::ConsumerLogs;
 use super::counter::Counter;
-use super::set::{ADD, Set, TELL};
+use super::set::{BROADCAST_NAMES, SET_NAMES, Set};
 use super::txn::Transactions;
 use super::{Op, OpGenerator};
 use crate::{Completion, Mix, Random, Register, Request, Thread, Workload};
@@ -31,8 +31,8 @@ pub fn generator(workload: &Workload, mix: &Mix, seed: u64, max_txn_length: u16)
         }),
         Some("txn-list-append") => transactions("append"),
         Some("txn-rw-register") => transactions("w"),
-        Some("g-set") => Box::new(Set::for_maelstrom(mix, seed, &ADD)),
-        Some("broadcast") => Box::new(Set::for_maelstrom(mix, seed, &TELL)),
+        Some("g-set") => Box::new(Set::for_maelstrom(mix, seed, &SET_NAMES)),
+        Some("broadcast") => Box::new(Set::for_maelstrom(mix, seed, &BROADCAST_NAMES)),
         Some("g-counter") => Box::new(Counter::new(mix, seed, &DELTAS[5..])),
         Some("pn-counter") => Box::new(Counter::new(mix, seed, &DELTAS)),
         Some("kafka") => Box::new(ConsumerLogs::new(mix, seed)),
@@ -66,8 +66,8 @@ impl OpGenerator for MismatchedCas {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-        self.registers.complete(thread, op, answer)
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
+        self.registers.complete(thread, op, response)
     }
 
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op> {

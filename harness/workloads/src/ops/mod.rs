@@ -190,7 +190,7 @@ pub trait OpGenerator: Send {
     ///
     /// # Errors
     /// If the response is malformed. The message describes the expected one.
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String>;
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String>;
 
     /// Records that an operation may or may not have taken effect.
     fn note_indeterminate(&mut self, _op: &Op) {}
@@ -369,8 +369,8 @@ fn of(workload: &str) -> (&'static str, Value) {
 }
 
 /// Checks the type of a response.
-fn expect(answer: &Map<String, Value>, kind: &str) -> Result<(), String> {
-    match answer.get("type").is_some_and(|found| found == kind) {
+fn expect(response: &Map<String, Value>, kind: &str) -> Result<(), String> {
+    match response.get("type").is_some_and(|found| found == kind) {
         true => Ok(()),
         false => Err(kind.to_owned()),
     }
@@ -378,26 +378,26 @@ fn expect(answer: &Map<String, Value>, kind: &str) -> Result<(), String> {
 
 /// A field of a response of this type, if `fits` accepts it.
 fn field<'a>(
-    answer: &'a Map<String, Value>,
+    response: &'a Map<String, Value>,
     kind: &str,
     name: &str,
     what: &str,
     fits: impl Fn(&Value) -> bool,
 ) -> Result<&'a Value, String> {
-    expect(answer, kind)?;
-    let found = answer.get(name).filter(|value| fits(value));
+    expect(response, kind)?;
+    let found = response.get(name).filter(|value| fits(value));
     found.ok_or_else(|| format!("{kind} with {what} as `{name}`"))
 }
 
 /// A field that holds a list or a map. `null` stands for the `empty` one, as Go encodes it.
 fn collection(
-    answer: &Map<String, Value>,
+    response: &Map<String, Value>,
     (kind, name): (&str, &str),
     what: &str,
     empty: Value,
     fits: impl Fn(&Value) -> bool,
 ) -> Result<Value, String> {
-    let found = field(answer, kind, name, what, |value| value.is_null() || fits(value))?;
+    let found = field(response, kind, name, what, |value| value.is_null() || fits(value))?;
     Ok(if found.is_null() { empty } else { found.clone() })
 }
 
@@ -418,8 +418,8 @@ mod tests {
             let mut generator = (ops.generator)(&(workload.mix)(), 1);
             let op = (0..10).map(|_| generator.next(Thread(0), false));
             let op = op.into_iter().find(|op| op.request.is_some()).unwrap();
-            let answer = Map::from_iter([("type".to_owned(), "pong".into())]);
-            let expected = generator.complete(Thread(0), &op, &answer).unwrap_err();
+            let response = Map::from_iter([("type".to_owned(), "pong".into())]);
+            let expected = generator.complete(Thread(0), &op, &response).unwrap_err();
             assert!(expected.contains("_ok"), "{}: {expected}", workload.name);
         }
     }

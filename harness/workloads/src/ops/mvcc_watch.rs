@@ -145,15 +145,15 @@ impl OpGenerator for MvccWatch {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         let revision = match op.f {
-            "put" => field(answer, "put_ok", "revision", "an integer", Value::is_i64)?,
+            "put" => field(response, "put_ok", "revision", "an integer", Value::is_i64)?,
             "delete" => {
                 let fits = |revision: &Value| revision.is_i64() || revision.is_null();
-                field(answer, "delete_ok", "revision", "an integer or null", fits)?
+                field(response, "delete_ok", "revision", "an integer or null", fits)?
             }
             "compact" => {
-                expect(answer, "compact_ok")?;
+                expect(response, "compact_ok")?;
                 self.compacted = self.compacted.max(op.value.as_i64().unwrap_or_default());
                 return Ok(op.value.clone());
             }
@@ -161,7 +161,7 @@ impl OpGenerator for MvccWatch {
                 let fits = |events: &Value| events.as_array().is_some_and(|all| all.iter().all(is_event));
                 let what =
                     r#"a list of [revision, key, value], ["progress", revision] and ["compacted", revision]"#;
-                let events = field(answer, "watch_ok", "events", what, fits)?;
+                let events = field(response, "watch_ok", "events", what, fits)?;
                 self.receive(thread, op, events.as_array().map_or(&[], Vec::as_slice));
                 return Ok(events.clone());
             }

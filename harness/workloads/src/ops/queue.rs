@@ -83,14 +83,14 @@ impl OpGenerator for Queue {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         if let Some(element) = op.value.as_i64() {
-            expect(answer, "enqueue_ok")?;
+            expect(response, "enqueue_ok")?;
             self.undelivered.entry(element).and_modify(|it| *it = true);
             return Ok(op.value.clone());
         }
         let fits = |value: &Value| value.is_i64() || value.is_null();
-        let value = field(answer, "dequeue_ok", "value", "an integer or null", fits)?;
+        let value = field(response, "dequeue_ok", "value", "an integer or null", fits)?;
         if let Some(element) = value.as_i64() {
             self.undelivered.remove(&element);
         } else if self.is_draining {

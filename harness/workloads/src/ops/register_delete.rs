@@ -103,13 +103,13 @@ impl OpGenerator for Registers {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         if op.f == "write" {
             let kind = if op.value.is_null() { "unset_ok" } else { "set_ok" };
-            return expect(answer, kind).map(|()| op.value.clone());
+            return expect(response, kind).map(|()| op.value.clone());
         }
         let fits = |value: &Value| value.is_i64() || value.is_null();
-        let value = field(answer, "get_ok", "value", "an integer or null", fits)?;
+        let value = field(response, "get_ok", "value", "an integer or null", fits)?;
         if let Some(key) = self.final_reads.remove(&thread) {
             self.unread.remove(&key);
         }

@@ -14,7 +14,7 @@ use crate::{Mix, Model, Random, Thread};
 
 /// A grow-only set.
 pub const SET: Ops = Ops {
-    generator: |mix, seed| Box::new(Set::new(mix, seed, &ADD)),
+    generator: |mix, seed| Box::new(Set::new(mix, seed, &SET_NAMES)),
     model: Model::BuiltIn(BuiltIn::Set),
     claim: "eventual",
     effect: by_name,
@@ -26,14 +26,14 @@ pub const SET: Ops = Ops {
 
 /// Messages that are sent to one node and must reach all.
 pub const BROADCAST: Ops = Ops {
-    generator: |mix, seed| Box::new(Set::new(mix, seed, &TELL)),
+    generator: |mix, seed| Box::new(Set::new(mix, seed, &BROADCAST_NAMES)),
     model: Model::BuiltIn(BuiltIn::Broadcast),
-    greeting: |nodes| request("topology", [("topology", everybody(nodes))]),
+    greeting: |nodes| request("topology", [("topology", full_mesh(nodes))]),
     ..SET
 };
 
 /// A topology in which every node is a neighbor of every other.
-fn everybody(nodes: &[String]) -> Value {
+fn full_mesh(nodes: &[String]) -> Value {
     let others = |node: &String| -> Value { nodes.iter().filter(|other| *other != node).cloned().collect() };
     nodes.iter().map(|node| (node.clone(), others(node))).collect()
 }
@@ -47,7 +47,7 @@ pub(super) fn by_name(call: &Call) -> Effect {
 }
 
 /// The request types and field names of a workload.
-pub(super) struct Words {
+pub(super) struct MessageNames {
     workload: &'static str,
     add: &'static str,
     added: &'static str,
@@ -55,7 +55,7 @@ pub(super) struct Words {
     all: &'static str,
 }
 
-pub(super) const ADD: Words = Words {
+pub(super) const SET_NAMES: MessageNames = MessageNames {
     workload: "set",
     add: "add",
     added: "add_ok",
@@ -63,7 +63,7 @@ pub(super) const ADD: Words = Words {
     all: "value",
 };
 
-pub(super) const TELL: Words = Words {
+pub(super) const BROADCAST_NAMES: MessageNames = MessageNames {
     workload: "broadcast",
     add: "broadcast",
     added: "broadcast_ok",
@@ -72,9 +72,9 @@ pub(super) const TELL: Words = Words {
 };
 
 /// The limit on the average number of elements returned per operation.
-const TOLD: u64 = 400;
+const ELEMENTS_PER_OP: u64 = 400;
 /// The same for Maelstrom programs, whose messages per operation depend on the share of reads.
-const TOLD_BY_MAELSTROM: u64 = 4_000;
+const MAELSTROM_ELEMENTS_PER_OP: u64 = 4_000;
 
 /// This many elements fit into the 16 MiB that drivers accept as a response, at 40 bytes each.
 pub(super) const ELEMENTS_MAX: f64 = 400_000.0;
@@ -82,7 +82,7 @@ pub(super) const ELEMENTS_MAX: f64 = 400_000.0;
 pub(super) struct Set {
     random: Random,
     mix: Mix,
-    words: &'static Words,
+    names: &'static MessageNames,
     next: i64,
     /// Whether elements begin at 0 and a read may repeat them, as in Maelstrom.
     is_maelstrom: bool,
@@ -93,11 +93,11 @@ pub(super) struct Set {
 }
 
 impl Set {
-    fn new(mix: &Mix, seed: u64, words: &'static Words) -> Self {
+    fn new(mix: &Mix, seed: u64, names: &'static MessageNames) -> Self {
         Self {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
-            words,
+            names,
             next: 0,
             is_maelstrom: false,
             acknowledged: Vec::new(),
@@ -106,18 +106,18 @@ impl Set {
         }
     }
 
-    pub(super) fn for_maelstrom(mix: &Mix, seed: u64, words: &'static Words) -> Self {
+    pub(super) fn for_maelstrom(mix: &Mix, seed: u64, names: &'static MessageNames) -> Self {
         Self {
             is_maelstrom: true,
-            ..Self::new(mix, seed, words)
+            ..Self::new(mix, seed, names)
         }
     }
 
     fn elements_per_op(&self) -> u64 {
         if self.is_maelstrom {
-            TOLD_BY_MAELSTROM
+            MAELSTROM_ELEMENTS_PER_OP
         } else {
-            TOLD
+            ELEMENTS_PER_OP
         }
     }
 
@@ -125,7 +125,7 @@ impl Set {
         Op {
             f: "read",
             value: Value::Null,
-            request: request("read", [of(self.words.workload)]),
+            request: request("read", [of(self.names.workload)]),
             effect: Effect::Reads,
             mark,
         }
@@ -142,27 +142,27 @@ impl OpGenerator for Set {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
         // Each read returns all elements, so reads of a large set become rare, even for readers. Otherwise the history
         // would grow quadratically.
-        let told = self.elements_per_op();
-        let is_due = self.random.below((self.next as u64).max(told)) < told;
+        let per_op = self.elements_per_op();
+        let is_due = self.random.below((self.next as u64).max(per_op)) < per_op;
         if reads(&mut self.random, &self.mix, reader) && is_due {
             return self.read(None);
         }
         self.next += 1;
         let value = Value::from(self.next - i64::from(self.is_maelstrom));
         Op {
-            f: self.words.add,
-            request: request(self.words.add, [(self.words.element, value.clone())]),
+            f: self.names.add,
+            request: request(self.names.add, [(self.names.element, value.clone())]),
             value,
             effect: Effect::Writes,
             mark: None,
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         match op.effect {
             Effect::Reads => {
-                let (name, empty) = (("read_ok", self.words.all), Value::Array(Vec::new()));
-                let mut all = collection(answer, name, "a list of integers", empty, is_list_of_integers)?;
+                let (name, empty) = (("read_ok", self.names.all), Value::Array(Vec::new()));
+                let mut all = collection(response, name, "a list of integers", empty, is_list_of_integers)?;
                 if let (true, Some(all)) = (self.is_maelstrom, all.as_array_mut()) {
                     let mut seen = HashSet::with_capacity(all.len());
                     all.retain(|element| seen.insert(element.as_i64()));
@@ -177,7 +177,7 @@ impl OpGenerator for Set {
                 Ok(all)
             }
             _ => {
-                expect(answer, self.words.added)?;
+                expect(response, self.names.added)?;
                 self.acknowledged.extend(op.value.as_i64());
                 Ok(op.value.clone())
             }

@@ -167,8 +167,8 @@ impl OpGenerator for Transactions {
         }
     }
 
-    fn complete(&mut self, _thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
-        let asked = op.value.as_array().map(Vec::as_slice).unwrap_or_default();
+    fn complete(&mut self, _thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
+        let requested = op.value.as_array().map(Vec::as_slice).unwrap_or_default();
         let is_value = |value: &Value| match self.write {
             "append" => value.is_null() || is_list_of_integers(value),
             _ => value.is_null() || value.is_i64(),
@@ -176,18 +176,18 @@ impl OpGenerator for Transactions {
         // The response must repeat the requested micro-ops, with the results of the reads.
         let fits = |steps: &Value| {
             let steps = steps.as_array().map(Vec::as_slice).unwrap_or_default();
-            let fits = |(asked, step): (&Value, &Value)| {
-                let is_same = step[0] == asked[0] && step[1] == asked[1];
-                let is_right = match asked[0] == "r" {
+            let fits = |(requested, step): (&Value, &Value)| {
+                let is_same = step[0] == requested[0] && step[1] == requested[1];
+                let is_right = match requested[0] == "r" {
                     true => is_value(&step[2]),
-                    false => step[2] == asked[2],
+                    false => step[2] == requested[2],
                 };
                 is_same && is_right
             };
-            steps.len() == asked.len() && asked.iter().zip(steps).all(fits)
+            steps.len() == requested.len() && requested.iter().zip(steps).all(fits)
         };
         let what = "the micro-operations of the request with their results";
-        let mut steps = field(answer, "txn_ok", "txn", what, fits)?.clone();
+        let mut steps = field(response, "txn_ok", "txn", what, fits)?.clone();
         // Go returns 0 for a missing key. Written values begin at 1, so this can only be the initial value.
         for step in steps.as_array_mut().into_iter().flatten() {
             if self.is_maelstrom && step[2] == 0 {
@@ -195,7 +195,7 @@ impl OpGenerator for Transactions {
             }
         }
         // Values are unique, so one that this transaction does not write comes from another.
-        let is_of_another = |value: &Value| value.is_i64() && asked.iter().all(|step| step[2] != *value);
+        let is_of_another = |value: &Value| value.is_i64() && requested.iter().all(|step| step[2] != *value);
         let mut values = steps.as_array().into_iter().flatten().map(|step| &step[2]);
         self.has_read_back =
             self.has_read_back || values.any(|value| is_of_another(value) || is_of_another(&value[0]));
@@ -243,8 +243,8 @@ mod tests {
         let read = |mut txns: Transactions| {
             let mut op = txns.next(Thread(0), true);
             op.value = json!([["r", 1, null]]);
-            let answer = json!({"type": "txn_ok", "txn": [["r", 1, 0]]});
-            txns.complete(Thread(0), &op, answer.as_object().unwrap())
+            let response = json!({"type": "txn_ok", "txn": [["r", 1, 0]]});
+            txns.complete(Thread(0), &op, response.as_object().unwrap())
                 .unwrap()[0][2]
                 .clone()
         };

@@ -85,9 +85,9 @@ impl OpGenerator for Watch {
         }
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
         if op.f == "put" {
-            let revision = field(answer, "put_ok", "revision", "an integer", Value::is_i64)?;
+            let revision = field(response, "put_ok", "revision", "an integer", Value::is_i64)?;
             self.greatest = self.greatest.max(revision.as_i64().unwrap_or_default());
             return Ok(json!([revision, op.value[1], op.value[2]]));
         }
@@ -97,7 +97,7 @@ impl OpGenerator for Watch {
                 .is_some_and(|events| events.iter().all(is_change))
         };
         let what = "a list of [revision, key, value]";
-        let events = field(answer, "watch_ok", "events", what, fits)?;
+        let events = field(response, "watch_ok", "events", what, fits)?;
         let last = events.as_array().and_then(|events| events.last()?[0].as_i64());
         if let Some(last) = last {
             self.places.insert(thread, last.saturating_add(1));

@@ -206,7 +206,7 @@ impl Watch {
                 Ok(None) => return Err(failed("the member closed the stream")),
                 Ok(Some(frame)) => {
                     if let Ok(bytes) = frame.map_err(failed)?.into_data() {
-                        self.received.spare().extend_from_slice(&bytes);
+                        self.received.buffer_mut().extend_from_slice(&bytes);
                     }
                 }
             }

@@ -36,7 +36,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
                     }
                 }
                 Effect::Read { id, query } => fed |= self.read(id, &query, served),
-                Effect::Answer {
+                Effect::Respond {
                     id,
                     result,
                     served_by,

@@ -392,8 +392,10 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         // The core may be ahead of the state machine by what arrived along with the question. One that has no log keeps its
         // data itself, and the state machine is empty.
         let has_log = role != Role::Peer;
-        let is_in_step =
-            has_log && applied == self.executed && catch_up == CatchUp::None && self.core.is_whole();
+        let is_in_step = has_log
+            && applied == self.executed
+            && catch_up == CatchUp::None
+            && self.core.is_applied_contiguously();
         ReplyBody::StatusOk {
             leader,
             committed,

@@ -72,7 +72,7 @@ async fn serve(
     loop {
         tokio::select! {
             Some(response) = responses.recv() => writer.write_all(&response).await?,
-            read = reader.read_buf(received.spare()) => {
+            read = reader.read_buf(received.buffer_mut()) => {
                 if read? == 0 {
                     return Ok(());
                 }

@@ -2,7 +2,7 @@
 
 use splitbrain_parallel_raft::{Options, ParallelRaft, ReadMode};
 use splitbrain_service::wire::Era;
-use splitbrain_service::{command_concerns, query_concerns};
+use splitbrain_service::{command_keys, query_keys};
 
 use super::{Hosted, Pick};
 
@@ -15,8 +15,8 @@ impl Hosted for ParallelRaft {
 
     fn default_options() -> Options {
         Options {
-            command_concerns,
-            query_concerns,
+            command_keys,
+            query_keys,
             ..Options::default()
         }
     }

@@ -15,7 +15,7 @@ use hyper::{Method, Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use splitbrain_kv::gateway::{self, Header, MemberStatus, Problem};
-use splitbrain_kv::{Answer, Command, Kv, Query, Told as StateOutput};
+use splitbrain_kv::{Command, Kv, Output as StateOutput, Query, Response as StateResponse};
 use splitbrain_raft::Raft;
 use splitbrain_service::wire::{Era, ErrorCode, ReplyBody, Served};
 use tokio::net::{TcpListener, TcpStream};
@@ -182,11 +182,7 @@ async fn execute(handle: &NodeHandle, request: impl Fn() -> ClientRequest) -> Re
         };
         match payload {
             Payload::Result(result) => {
-                let Some(Answer {
-                    revision,
-                    told: output,
-                }) = Answer::decode(&result)
-                else {
+                let Some(StateResponse { revision, output }) = StateResponse::decode(&result) else {
                     let text = "the node's response cannot be decoded";
                     return unserved(&ReplyBody::error(ErrorCode::CRASH, text));
                 };
@@ -208,10 +204,10 @@ async fn execute(handle: &NodeHandle, request: impl Fn() -> ClientRequest) -> Re
 }
 
 /// Queries this node's applied state, which may be stale.
-async fn query_local(handle: &NodeHandle, query: &Query) -> Option<(Header, Answer)> {
+async fn query_local(handle: &NodeHandle, query: &Query) -> Option<(Header, StateResponse)> {
     let core_reply = handle.submit(ClientRequest::LocalQuery(query.encode())).await?;
     match core_reply.payload {
-        Payload::Result(result) => Some((header(handle, core_reply.served), Answer::decode(&result)?)),
+        Payload::Result(result) => Some((header(handle, core_reply.served), StateResponse::decode(&result)?)),
         Payload::Host(_) => None,
     }
 }
@@ -233,13 +229,7 @@ async fn watch(
             end: end.clone(),
             from: next,
         };
-        let (
-            header,
-            Answer {
-                revision,
-                told: output,
-            },
-        ) = query_local(&handle, &query).await?;
+        let (header, StateResponse { revision, output }) = query_local(&handle, &query).await?;
         if std::mem::take(&mut is_new) {
             send_line(gateway::created(header, revision)).await?;
         }
@@ -271,7 +261,7 @@ async fn status(handle: &NodeHandle) -> Response<Reply> {
         end: Vec::new(),
         from: 0,
     };
-    let Some((_, Answer { revision, .. })) = query_local(handle, &nothing).await else {
+    let Some((_, StateResponse { revision, .. })) = query_local(handle, &nothing).await else {
         return stopping();
     };
     let Some(CoreReply { served, payload }) = handle.submit(ClientRequest::Status).await else {

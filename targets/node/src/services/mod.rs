@@ -7,7 +7,7 @@ mod requester;
 mod timers;
 mod znodes;
 
-use splitbrain_consensus::{Planted, StateMachine, Time, UnknownMutant};
+use splitbrain_consensus::{MutantDescription, StateMachine, Time, UnknownMutant};
 use splitbrain_kv::Kv;
 use splitbrain_raft::Raft;
 use splitbrain_zab::Zab;
@@ -64,8 +64,8 @@ pub(crate) fn run_named(args: &NodeArgs) -> Option<Result<(), NodeError>> {
 }
 
 /// Finds a service's mutant by name.
-fn find_mutant<M: Copy>(name: Option<&str>, known: &[Planted<M>]) -> Result<Option<M>, NodeError> {
-    let found = name.map(|name| Planted::named(known, name)).transpose();
+fn find_mutant<M: Copy>(name: Option<&str>, known: &[MutantDescription<M>]) -> Result<Option<M>, NodeError> {
+    let found = name.map(|name| MutantDescription::named(known, name)).transpose();
     found.map_err(|error: UnknownMutant| {
         let known: Vec<_> = known.iter().map(|info| info.name).collect();
         NodeError::Configuration(format!("{error}; known: {}.", known.join(", ")))

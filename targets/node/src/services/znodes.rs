@@ -7,7 +7,7 @@ use splitbrain_consensus::{CatchUp, Role, Version};
 use splitbrain_service::wire::{Era, ReplyBody};
 use splitbrain_zab::Zab;
 use splitbrain_znodes::wire::{self, Connect, Frames, Request, What};
-use splitbrain_znodes::{Answer, Command, Error, Query, Told as StateOutput, Watches, Znodes};
+use splitbrain_znodes::{Command, Error, Output as StateOutput, Query, Response, Watches, Znodes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -48,13 +48,13 @@ async fn serve(mut stream: TcpStream, handle: NodeHandle) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut frames = Frames::default();
     let first = loop {
-        if frames.spare().starts_with(STATUS) {
+        if frames.buffer_mut().starts_with(STATUS) {
             return stream.write_all(status(&handle).await.as_bytes()).await;
         }
         if let Some(frame) = frames.next_frame().map_err(io::Error::other)? {
             break frame;
         }
-        if stream.read_buf(frames.spare()).await? == 0 {
+        if stream.read_buf(frames.buffer_mut()).await? == 0 {
             return Ok(());
         }
     };
@@ -95,7 +95,7 @@ async fn begin(handle: &NodeHandle, connect: Connect) -> Option<Option<u64>> {
     };
     match execute(handle, ClientRequest::Write(command.encode()))
         .await?
-        .told
+        .output
     {
         Ok(StateOutput::Session(id)) => Some(Some(id)),
         _ => Some(None),
@@ -104,9 +104,9 @@ async fn begin(handle: &NodeHandle, connect: Connect) -> Option<Option<u64>> {
 
 /// Submits a request to the state machine. Returns `None` if there is no result for any reason, in which case the real
 /// server closes the connection.
-async fn execute(handle: &NodeHandle, request: ClientRequest) -> Option<Answer> {
+async fn execute(handle: &NodeHandle, request: ClientRequest) -> Option<Response> {
     match handle.submit(request).await?.payload {
-        Payload::Result(result) => Answer::decode(&result),
+        Payload::Result(result) => Response::decode(&result),
         Payload::Host(_) => None,
     }
 }
@@ -139,7 +139,7 @@ impl Session {
                 }
             }
             tokio::select! {
-                read = stream.read_buf(frames.spare()) => {
+                read = stream.read_buf(frames.buffer_mut()) => {
                     if read? == 0 {
                         return Ok(());
                     }
@@ -167,7 +167,7 @@ impl Session {
         let (handle, touch) = (self.handle.clone(), Command::Touch(self.id).encode());
         self.renewals.spawn(async move {
             let response = execute(&handle, ClientRequest::Write(touch)).await;
-            response.is_none_or(|response| response.told != Err(Error::SessionExpired))
+            response.is_none_or(|response| response.output != Err(Error::SessionExpired))
         });
     }
 
@@ -198,20 +198,20 @@ impl Session {
             What::Read { query, .. } => execute(&self.handle, read(query, "local")).await?,
             What::Sync(_) => execute(&self.handle, read(&Query::Nothing, "sync-local")).await?,
             What::Ping => self.query_local(&Query::Nothing).await?,
-            What::Refused(error) => Answer {
-                told: Err(*error),
+            What::Refused(error) => Response {
+                output: Err(*error),
                 ..self.query_local(&Query::Nothing).await?
             },
         };
         let mut bytes = self.events(Some(response.zxid)).await?;
         if let What::Read { query, watches: true } = &request.what {
-            self.watch(query, response.told.is_ok());
+            self.watch(query, response.output.is_ok());
         }
         bytes.extend(wire::reply(request, &response));
         Some(bytes)
     }
 
-    async fn query_local(&self, query: &Query) -> Option<Answer> {
+    async fn query_local(&self, query: &Query) -> Option<Response> {
         execute(&self.handle, ClientRequest::LocalQuery(query.encode())).await
     }
 
@@ -232,7 +232,7 @@ impl Session {
         let mut seen = until;
         if !self.watches.is_empty() {
             let response = self.query_local(&Query::Changes(self.watches.seen())).await?;
-            let Ok(StateOutput::Changes(since)) = response.told else {
+            let Ok(StateOutput::Changes(since)) = response.output else {
                 return None;
             };
             changes = since;

@@ -3,7 +3,7 @@
 
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, SimConfig, Simulated, simulate};
 use splitbrain_consensus::{Refusal, StateMachine, Version};
-use splitbrain_kv::{Answer, Command, Compare, Condition, Field, Kv, Op, Put, Query, Range, Told, Txn};
+use splitbrain_kv::{Command, Compare, Condition, Field, Kv, Op, Output, Put, Query, Range, Response, Txn};
 use splitbrain_raft::Raft;
 use splitbrain_zab::Zab;
 use splitbrain_znodes::{self as tree, Znodes};
@@ -36,8 +36,8 @@ impl Number for Kv {
     }
 
     fn found(response: &[u8]) -> (u64, u64) {
-        match Answer::decode(response).unwrap().told {
-            Ok(Told::Range(found)) => match found.kvs.first() {
+        match Response::decode(response).unwrap().output {
+            Ok(Output::Range(found)) => match found.kvs.first() {
                 Some((_, held)) => (number(&held.value), held.mod_revision),
                 None => (0, 0),
             },
@@ -67,8 +67,8 @@ impl Number for Kv {
     }
 
     fn is_replaced(response: &[u8]) -> bool {
-        let told = Answer::decode(response).unwrap().told;
-        matches!(told, Ok(Told::Txn { succeeded: true, .. }))
+        let output = Response::decode(response).unwrap().output;
+        matches!(output, Ok(Output::Txn { succeeded: true, .. }))
     }
 }
 
@@ -103,8 +103,8 @@ impl Number for Znodes {
     }
 
     fn found(response: &[u8]) -> (u64, i32) {
-        match tree::Answer::decode(response).unwrap().told {
-            Ok(tree::Told::Data(data, stat)) => (number(&data), stat.version),
+        match tree::Response::decode(response).unwrap().output {
+            Ok(tree::Output::Data(data, stat)) => (number(&data), stat.version),
             other => panic!("{other:?}"),
         }
     }
@@ -119,8 +119,8 @@ impl Number for Znodes {
     }
 
     fn is_replaced(response: &[u8]) -> bool {
-        match tree::Answer::decode(response).unwrap().told {
-            Ok(tree::Told::All(all)) => all[0].is_ok(),
+        match tree::Response::decode(response).unwrap().output {
+            Ok(tree::Output::All(all)) => all[0].is_ok(),
             other => panic!("{other:?}"),
         }
     }

@@ -64,7 +64,7 @@ impl Chubby {
                 self.sessions_at_snapshot = self.session_table.clone();
                 Effect::TakeSnapshot { version }
             }
-            Effect::Read { .. } | Effect::Answer { .. } | Effect::Refuse { .. } => effect,
+            Effect::Read { .. } | Effect::Respond { .. } | Effect::Refuse { .. } => effect,
         };
         self.out.effects.push(effect);
     }

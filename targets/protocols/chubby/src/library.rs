@@ -108,7 +108,7 @@ impl Chubby {
         let may_use_cache =
             library.session.as_ref().is_some_and(lasts) || self.is(Mutant::CacheOutlivesSession);
         if let Some(answer) = library.cache.get(&query).filter(|_| may_use_cache) {
-            let answer = Effect::Answer {
+            let answer = Effect::Respond {
                 id,
                 result: answer.clone(),
                 served_by: self.id,
@@ -263,7 +263,7 @@ impl Chubby {
         {
             self.library.cache.keep(files, query, result.clone());
         }
-        self.out.effects.push(Effect::Answer {
+        self.out.effects.push(Effect::Respond {
             id,
             result,
             served_by: from,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::TakenRequests;
+use splitbrain_consensus::RequestDeduplicator;
 use splitbrain_consensus::{Incarnation, NodeId, Protocol, Refusal, RequestId, Role, Time};
 
 use crate::entry::Entry;
@@ -38,7 +38,7 @@ pub(crate) struct Master {
     early: BTreeMap<NodeId, KeepAlive>,
     /// Calls queued until every session has acknowledged the failover.
     inbox: VecDeque<(RequestId, Call)>,
-    taken: TakenRequests,
+    taken: RequestDeduplicator,
     pub(crate) pending_reads: Vec<PendingRead>,
     /// Other nodes' reads that the state machine is executing, with their permission to cache.
     pub(crate) executing_reads: BTreeMap<RequestId, Option<Grant>>,
@@ -69,7 +69,7 @@ impl Master {
             last_keep_alive: BTreeMap::new(),
             early: BTreeMap::new(),
             inbox: VecDeque::new(),
-            taken: TakenRequests::default(),
+            taken: RequestDeduplicator::default(),
             pending_reads: Vec::new(),
             executing_reads: BTreeMap::new(),
             writes: Writes::default(),
@@ -90,13 +90,13 @@ impl Master {
     }
 
     /// Returns the entries that open the requested sessions. Paxos may drop a proposal silently, so each is retried
-    /// after `repeat_after_us`. Duplicates have no effect.
-    fn openings(&mut self, now: Time, repeat_after_us: u64) -> Vec<Entry> {
+    /// after `retransmit_timeout_us`. Duplicates have no effect.
+    fn openings(&mut self, now: Time, retransmit_timeout_us: u64) -> Vec<Entry> {
         let epoch = self.epoch;
         let mut entries = Vec::new();
         for node in self.session_requests.keys() {
             let proposed = self.opening.get(node).copied();
-            if proposed.is_some_and(|(_, at)| now.micros_since(at) < repeat_after_us) {
+            if proposed.is_some_and(|(_, at)| now.micros_since(at) < retransmit_timeout_us) {
                 continue;
             }
             let session = proposed.map(|(session, _)| session).unwrap_or_else(|| {
@@ -197,19 +197,19 @@ impl Chubby {
     /// Runs the master's pending work, before the replica's output is collected.
     pub(crate) fn run_master(&mut self) {
         self.renew_master_lease();
-        let (now, repeat_after_us) = (self.now, self.options.session_lease_us);
+        let (now, retransmit_timeout_us) = (self.now, self.options.session_lease_us);
         let Some(master) = &mut self.master_state else {
             return;
         };
         if !master.has_begun {
-            if now.micros_since(master.begin_proposed) >= repeat_after_us {
+            if now.micros_since(master.begin_proposed) >= retransmit_timeout_us {
                 master.begin_proposed = now;
                 let epoch = master.epoch;
                 self.propose_epoch(epoch);
             }
             return;
         }
-        let mut entries = master.openings(now, repeat_after_us);
+        let mut entries = master.openings(now, retransmit_timeout_us);
         entries.extend(master.endings(now));
         let calls = match master.is_serving() {
             true => std::mem::take(&mut master.inbox),
@@ -244,7 +244,7 @@ impl Chubby {
     /// Handles a forwarded call. Duplicate writes are ignored.
     pub(crate) fn on_call(&mut self, epoch: Epoch, id: RequestId, call: Call) {
         if let Some(master) = self.master_state.as_mut().filter(|master| master.epoch == epoch)
-            && (matches!(call, Call::Read { .. }) || master.taken.take(id))
+            && (matches!(call, Call::Read { .. }) || master.taken.accept(id))
         {
             master.enqueue(id, call);
         }

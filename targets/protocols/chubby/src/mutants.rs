@@ -1,7 +1,7 @@
 //! Mutants: deliberate bugs, selected at run time, that each break one rule of Chubby. The mutants for sequencers are
 //! in the service's objects.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -27,56 +27,56 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::WriteBeforeInvalidation,
         name: "write-before-invalidation",
         breaks: "a write waits until every client that may cache the file has invalidated it (§2.7)",
         anomaly: "stale read from a cache",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CachedWhileWritten,
         name: "cached-while-written",
         breaks: "no client caches a file while a write to it is in progress (§2.7)",
         anomaly: "stale read from a cache",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::OvertakenAnswerCached,
         name: "overtaken-answer-cached",
         breaks: "a value read before an invalidation is not cached after it (§2.7)",
         anomaly: "stale read from a cache",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CacheOutlivesSession,
         name: "cache-outlives-session",
         breaks: "a client whose lease has expired empties its cache (§2.8)",
         anomaly: "stale read by a partitioned client",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::FailOverIgnored,
         name: "fail-over-ignored",
         breaks: "clients flush their caches when the master changes (§2.9)",
         anomaly: "stale read from a cache unknown to the master",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SessionsForgotten,
         name: "sessions-forgotten",
         breaks: "a new master waits until every session has acknowledged the failover or expired (§2.9)",
         anomaly: "stale read from a cache after a failover",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::MasterOutlivesLease,
         name: "master-outlives-lease",
         breaks: "a master without a lease serves no reads and extends no sessions (§2.2)",
         anomaly: "stale read at a deposed master",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LeaseIgnoresDrift,
         name: "lease-ignores-drift",
         breaks: "a lease holder allows for the drift of both clocks (§2.8)",
         anomaly: "stale read near the end of a lease",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::NoLockDelay,
         name: "no-lock-delay",
         breaks: "a lock whose holder has failed is not granted again until a delay has passed (§2.4)",

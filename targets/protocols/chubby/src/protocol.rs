@@ -1,8 +1,8 @@
 //! The [`Protocol`] implementation, which dispatches inputs.
 
 use splitbrain_consensus::{
-    EntryView, Inspect, Members, NodeId, Promise, Protocol, Ready, RequestId, Setup, Status, Time, Version,
-    Words,
+    EntryView, Inspect, Members, NodeId, Promise, Protocol, Ready, RequestId, Setup, Status, Terminology,
+    Time, Version,
 };
 use splitbrain_paxos::{Paxos, ReadMode as PaxosReadMode};
 
@@ -136,7 +136,7 @@ impl Protocol for Chubby {
 
 /// Invariant checks inspect the Paxos replica.
 impl Inspect for Chubby {
-    const WORDS: Words = Paxos::WORDS;
+    const TERMINOLOGY: Terminology = Paxos::TERMINOLOGY;
 
     fn entry(&self, position: u64) -> Option<EntryView> {
         self.cell.entry(position)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Time};
-use splitbrain_service::Answer;
+use splitbrain_service::Response;
 
 use crate::coordinator::{Coordination, Request, UnacknowledgedCommit};
 use crate::locks::Locks;
@@ -128,9 +128,9 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
     }
 
-    pub(crate) fn answer(&mut self, id: RequestId, answer: &Answer, served_by: NodeId) {
+    pub(crate) fn answer(&mut self, id: RequestId, answer: &Response, served_by: NodeId) {
         let result = answer.encode();
-        self.out.effects.push(Effect::Answer {
+        self.out.effects.push(Effect::Respond {
             id,
             result,
             served_by,

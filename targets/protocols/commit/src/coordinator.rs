@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_consensus::{NodeId, Refusal, RequestId, Time};
-use splitbrain_service::Answer;
+use splitbrain_service::Response;
 
 use crate::AtomicCommit;
 use crate::commit::{Task, before};
@@ -34,7 +34,7 @@ pub(crate) struct Coordination {
     participants: Vec<NodeId>,
     /// The response to send on commit, set once all votes are in. It is `None` if a participant has taken over from a
     /// failed coordinator.
-    response: Option<Response>,
+    response: Option<PendingResponse>,
     phase: Phase,
     /// When to retransmit unanswered messages.
     retransmit_at: Time,
@@ -46,7 +46,7 @@ enum Phase {
     Voting {
         request: Request,
         parts: BTreeMap<NodeId, Part>,
-        answers: BTreeMap<NodeId, Answer>,
+        answers: BTreeMap<NodeId, Response>,
     },
     /// All participants voted yes, and some have not acknowledged the pre-commit. Only in 3PC.
     PreCommitting {
@@ -60,9 +60,9 @@ enum Phase {
 
 /// A pending response to a client.
 #[derive(Debug)]
-struct Response {
+struct PendingResponse {
     request: RequestId,
-    answer: Answer,
+    answer: Response,
     served_by: NodeId,
 }
 
@@ -90,7 +90,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     fn begin(&mut self, mut request: Request) {
         let parts = request.transaction.by_home(&self.members);
         if parts.is_empty() {
-            return self.answer(request.id, &Answer::Steps(Vec::new()), self.id);
+            return self.answer(request.id, &Response::Steps(Vec::new()), self.id);
         }
         self.seq += 1;
         self.time += 1;
@@ -125,7 +125,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         let undecided = before(&self.coordinating, next).next().map(|(id, _)| *id);
         let decision = before(&self.unacknowledged, next).next().map(|(id, _)| *id);
         let ended_before = undecided.into_iter().chain(decision).min().unwrap_or(next);
-        let retransmit_at = self.now.plus_micros(self.options.repeat_after_us);
+        let retransmit_at = self.now.plus_micros(self.options.retransmit_timeout_us);
         let Some(txn) = self.coordinating.get_mut(&id) else {
             return;
         };
@@ -171,7 +171,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         };
         let vote = match vote {
             Vote::No(_) | Vote::Busy if counts_only && parts.len() > 1 => {
-                Vote::Yes(Answer::Steps(Vec::new()))
+                Vote::Yes(Response::Steps(Vec::new()))
             }
             vote => vote,
         };
@@ -231,7 +231,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         let Phase::Voting { request, answers, .. } = phase else {
             return;
         };
-        let response = Response {
+        let response = PendingResponse {
             request: request.id,
             answer: request.transaction.answer(&self.members, answers),
             served_by: match participants[..] {
@@ -251,12 +251,12 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         self.reply(&response);
     }
 
-    fn reply(&mut self, response: &Response) {
+    fn reply(&mut self, response: &PendingResponse) {
         self.answer(response.request, &response.answer, response.served_by);
     }
 
     /// Continues after unanimous yes votes: sends the pre-commit in 3PC, and decides in 2PC.
-    fn begin_commit(&mut self, id: TxnId, participants: Vec<NodeId>, response: Option<Response>) {
+    fn begin_commit(&mut self, id: TxnId, participants: Vec<NodeId>, response: Option<PendingResponse>) {
         let phase = match Self::HAS_PRE_COMMIT {
             true => Phase::PreCommitting {
                 pending: participants.iter().copied().collect(),
@@ -335,7 +335,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         }
         let decision = UnacknowledgedCommit {
             pending: txn.participants.iter().copied().collect(),
-            retransmit_at: self.now.plus_micros(self.options.repeat_after_us),
+            retransmit_at: self.now.plus_micros(self.options.retransmit_timeout_us),
         };
         self.unacknowledged.insert(id, decision);
         self.send_all(txn.participants, &Message::Commit { id });
@@ -393,7 +393,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             .iter_mut()
             .filter(|(_, decision)| decision.retransmit_at <= now)
         {
-            decision.retransmit_at = now.plus_micros(self.options.repeat_after_us);
+            decision.retransmit_at = now.plus_micros(self.options.retransmit_timeout_us);
             messages.extend(
                 decision
                     .pending

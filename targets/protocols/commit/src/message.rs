@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{Incarnation, NodeId, Version};
-use splitbrain_service::Answer;
+use splitbrain_service::Response;
 
 use crate::part::Part;
 
@@ -106,9 +106,9 @@ pub struct Prepare {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Vote {
     /// The participant is prepared to commit, even after a crash. Carries the result of its part.
-    Yes(Answer),
+    Yes(Response),
     /// The transaction cannot take effect here. The result says why, such as a compare-and-set mismatch.
-    No(Answer),
+    No(Response),
     /// Wait-die aborted the transaction because of a conflict with an older one. It can be retried.
     Busy,
 }

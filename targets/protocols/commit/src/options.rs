@@ -13,7 +13,7 @@ pub struct Options {
     /// decides with them, so this must exceed the longest round trip, including a disk sync.
     pub silence_us: u64,
     /// The retransmission interval.
-    pub repeat_after_us: u64,
+    pub retransmit_timeout_us: u64,
     /// The initial backoff before retrying a transaction that wait-die aborted. It doubles with each attempt, up to a
     /// factor of 32.
     pub retry_after_us: u64,
@@ -32,7 +32,7 @@ impl Default for Options {
         Self {
             patience_us: 400_000,
             silence_us: 200_000,
-            repeat_after_us: 80_000,
+            retransmit_timeout_us: 80_000,
             retry_after_us: 2_000,
             clock_drift_bound_ppm: 100_000,
             checkpoint_records: 20_000,
@@ -50,7 +50,7 @@ impl Options {
         let settings = vec![
             Setting::millis("patience-ms", &mut self.patience_us),
             Setting::millis("silence-ms", &mut self.silence_us),
-            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::millis("repeat-after-ms", &mut self.retransmit_timeout_us),
             Setting::millis("retry-after-ms", &mut self.retry_after_us),
             Setting::integer(
                 "clock-drift-bound-ppm",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::NodeId;
 use splitbrain_service::objects::{Content, Object, Step};
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 
 /// A transaction, or one participant's part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,14 +63,14 @@ impl Part {
     }
 
     /// Combines the participants' results into the result of the transaction.
-    pub(crate) fn answer(&self, members: &[NodeId], mut answers: BTreeMap<NodeId, Answer>) -> Answer {
+    pub(crate) fn answer(&self, members: &[NodeId], mut answers: BTreeMap<NodeId, Response>) -> Response {
         if answers.len() == 1
             && let Some((_, answer)) = answers.pop_first()
         {
             return answer;
         }
-        let contents = |answer: Answer| match answer {
-            Answer::Steps(contents) => contents.into_iter(),
+        let contents = |answer: Response| match answer {
+            Response::Steps(contents) => contents.into_iter(),
             _ => Vec::new().into_iter(),
         };
         let mut results: BTreeMap<NodeId, _> = answers
@@ -81,7 +81,7 @@ impl Part {
             let of_home = results.get_mut(&home_of(step.object(), members));
             of_home.and_then(Iterator::next).unwrap_or(Content::Nothing)
         };
-        Answer::Steps(self.steps().unwrap_or_default().iter().map(content).collect())
+        Response::Steps(self.steps().unwrap_or_default().iter().map(content).collect())
     }
 
     /// The locks that it needs.
@@ -153,10 +153,10 @@ mod tests {
         // Each home returns the key as the value.
         let answer = |part: Part| {
             let read = |step: &Step| Content::Number(step.object().key.parse().unwrap());
-            Answer::Steps(part.steps().unwrap().iter().map(read).collect())
+            Response::Steps(part.steps().unwrap().iter().map(read).collect())
         };
         let answers = parts.into_iter().map(|(home, part)| (home, answer(part)));
-        let expected = Answer::Steps((0..20).map(Content::Number).collect());
+        let expected = Response::Steps((0..20).map(Content::Number).collect());
         assert_eq!(transaction.answer(&members(), answers.collect()), expected);
     }
 

@@ -1,9 +1,10 @@
 //! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
-    CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version, Words,
+    CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Terminology, Time,
+    Version,
 };
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 
 use crate::AtomicCommit;
 use crate::message::{Message, Record};
@@ -47,7 +48,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     fn propose(&mut self, id: RequestId, command: Vec<u8>) {
         match Command::decode(&command) {
             Ok(command) => self.submit(id, Part::Command(command), true),
-            Err(_) => self.answer(id, &Answer::Malformed, self.id),
+            Err(_) => self.answer(id, &Response::Malformed, self.id),
         }
         self.run_tasks();
     }
@@ -55,7 +56,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
     fn read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
         match Query::decode(&query) {
             Ok(query) => self.submit(id, Part::Query(query), mode == ReadMode::Locked),
-            Err(_) => self.answer(id, &Answer::Malformed, self.id),
+            Err(_) => self.answer(id, &Response::Malformed, self.id),
         }
         self.run_tasks();
     }
@@ -125,7 +126,7 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
 }
 
 impl<const PHASES: u8> Inspect for AtomicCommit<PHASES> {
-    const WORDS: Words = Words::WITHOUT_LOG;
+    const TERMINOLOGY: Terminology = Terminology::WITHOUT_LOG;
 
     fn voters(&self) -> Vec<NodeId> {
         let mut voters = self.members.clone();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_consensus::{StateMachine, Time, Version};
 use splitbrain_service::objects::{Object, Objects, Step};
-use splitbrain_service::{Answer, Command, Leases, Query, Registers};
+use splitbrain_service::{Command, Leases, Query, Registers, Response};
 
 use crate::message::Checkpoint;
 use crate::part::Part;
@@ -45,18 +45,18 @@ impl Store {
     }
 
     /// Computes the result of a part, with `version` for its writes, without changing the store.
-    pub(crate) fn dry_run(&self, version: Version, part: &Part) -> Answer {
+    pub(crate) fn dry_run(&self, version: Version, part: &Part) -> Response {
         match part {
             Part::Query(query) => self.state.answer(query.clone()),
             Part::Command(command) => self.dry_run_command(version, command),
         }
     }
 
-    fn dry_run_command(&self, version: Version, command: &Command) -> Answer {
+    fn dry_run_command(&self, version: Version, command: &Command) -> Response {
         match command {
             Command::Write { key, .. } | Command::Cas { key, .. } => {
                 let mut scratch = Registers::new();
-                if let Answer::Value {
+                if let Response::Value {
                     value: Some(value),
                     version,
                 } = self.state.answer(Query::Read { key: *key })
@@ -68,13 +68,13 @@ impl Store {
             Command::Steps(steps) => {
                 let objects: BTreeSet<&Object> = steps.iter().map(Step::object).collect();
                 let reads = objects.iter().map(|object| Step::Read((*object).clone()));
-                let Answer::Steps(held) = self.state.answer(Query::Steps(reads.collect())) else {
+                let Response::Steps(held) = self.state.answer(Query::Steps(reads.collect())) else {
                     unreachable!("every object can be read");
                 };
                 let mut scratch: Objects = objects.into_iter().cloned().zip(held).collect();
                 scratch
                     .execute(version, steps)
-                    .map_or_else(Answer::Refused, Answer::Steps)
+                    .map_or_else(Response::Refused, Response::Steps)
             }
         }
     }
@@ -109,10 +109,12 @@ impl Store {
 }
 
 /// Whether a command with this result takes effect.
-pub(crate) fn takes_effect(answer: &Answer) -> bool {
+pub(crate) fn takes_effect(answer: &Response) -> bool {
     match answer {
-        Answer::Value { .. } | Answer::Written { .. } | Answer::Swapped { .. } | Answer::Steps(_) => true,
-        Answer::Mismatch { .. } | Answer::Missing | Answer::Malformed | Answer::Refused(_) => false,
+        Response::Value { .. } | Response::Written { .. } | Response::Swapped { .. } | Response::Steps(_) => {
+            true
+        }
+        Response::Mismatch { .. } | Response::Missing | Response::Malformed | Response::Refused(_) => false,
     }
 }
 
@@ -182,7 +184,7 @@ mod tests {
             let version = store.next_version();
             let answer = store.dry_run_command(version, &command);
             store.commit(version, Part::Command(command));
-            matches!(answer, Answer::Steps(token) if token == [Content::Number(version.0.cast_signed())])
+            matches!(answer, Response::Steps(token) if token == [Content::Number(version.0.cast_signed())])
         };
         assert_eq!([0, 50, 155, 160].map(&mut acquire), [true, false, false, true]);
     }

@@ -14,7 +14,7 @@ use std::fmt::Debug;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::traitor::Lie;
+use crate::traitor::Forgery;
 use crate::{Incarnation, Members, NodeId, Refusal, RequestId, Status, Time, Version};
 
 /// A core's identity and initial configuration.
@@ -89,7 +89,7 @@ pub enum Effect {
     },
     /// Respond to a local client with a result that the core already has, from another node or from its own
     /// data.
-    Answer {
+    Respond {
         /// The request, which always belongs to this incarnation.
         id: RequestId,
         /// The result, in the state machine's encoding.
@@ -213,7 +213,7 @@ pub trait Protocol: Sized {
 
     /// Whether nothing is applied beyond the version that [`status`](Self::status) reports. If so, nodes that
     /// report the same version have the same state.
-    fn is_whole(&self) -> bool {
+    fn is_applied_contiguously(&self) -> bool {
         true
     }
 
@@ -225,9 +225,9 @@ pub trait Protocol: Sized {
 
     /// Called on a Byzantine node before it sends `message` to `to`. Returns what to send instead. Must not
     /// change the node's own protocol state.
-    fn lie(&mut self, to: NodeId, message: &Self::Message) -> Lie<Self::Message> {
+    fn forge(&mut self, to: NodeId, message: &Self::Message) -> Forgery<Self::Message> {
         let _ = (to, message);
-        Lie::Any
+        Forgery::Any
     }
 
     /// Parses the name of a read mode.

@@ -24,13 +24,13 @@ pub struct Promise {
 
 /// A protocol's terminology for reporting invariant violations, and which invariants apply to it.
 #[derive(Clone, Copy, Debug)]
-pub struct Words {
+pub struct Terminology {
     /// `term`, or `epoch`.
     pub term: &'static str,
     /// `entry`, or `transaction`.
     pub entry: &'static str,
     /// Formats a position in the total order, such as `index 7`.
-    pub place: fn(Version) -> String,
+    pub format_position: fn(Version) -> String,
     /// `elected`, or `established`.
     pub elected: &'static str,
     /// The name of the invariant that each term has at most one leader.
@@ -48,12 +48,12 @@ pub struct Words {
     pub has_primary_order: bool,
 }
 
-impl Words {
+impl Terminology {
     /// For a protocol with no leader and no single log, where the log invariants hold vacuously.
     pub const WITHOUT_LOG: Self = Self {
         term: "term",
         entry: "entry",
-        place: |version| format!("version {}", version.0),
+        format_position: |version| format!("version {}", version.0),
         elected: "elected",
         one_leader: "one-leader",
         log_matching: "log-matching",
@@ -69,7 +69,7 @@ impl Words {
 /// with no leader and no single log.
 pub trait Inspect {
     /// The protocol's terminology and applicable invariants.
-    const WORDS: Words;
+    const TERMINOLOGY: Terminology;
     /// The entry at `position`, unless it has been compacted.
     fn entry(&self, position: u64) -> Option<EntryView> {
         let _ = position;

@@ -15,31 +15,31 @@
 //! # Modules
 //!
 //! - `contract`, `types`: the traits, the host's obligations and the shared types.
-//! - [`quorum`], `output`, `taken_requests`: majority and joint quorums, output buffering, and deduplication
+//! - [`quorum`], `output`, `deduplicator`: majority and joint quorums, output buffering, and deduplication
 //!   of forwarded requests.
-//! - [`options`], `read_modes`, `planted`: options, read modes and mutants, selected by name.
+//! - [`options`], `read_modes`, `mutant_description`: options, read modes and mutants, selected by name.
 //! - `traitor`: Byzantine behavior, applied to a node's outgoing messages.
 //! - `branches`: coverage of rare protocol branches.
 //! - [`sim`], `inspect`: the simulator, and the state that its invariants examine.
 
 pub mod branches;
 mod contract;
+mod deduplicator;
 mod inspect;
+mod mutant_description;
 pub mod options;
 mod output;
-mod planted;
 pub mod quorum;
 mod read_modes;
 pub mod sim;
-mod taken_requests;
 mod traitor;
 mod types;
 
 pub use contract::{Effect, Outgoing, Protocol, Ready, Setup, StateMachine};
-pub use inspect::{EntryView, Inspect, Promise, Words};
+pub use deduplicator::RequestDeduplicator;
+pub use inspect::{EntryView, Inspect, Promise, Terminology};
+pub use mutant_description::{MutantDescription, UnknownMutant};
 pub use output::Output;
-pub use planted::{Planted, UnknownMutant};
 pub use read_modes::UnknownReadMode;
-pub use taken_requests::TakenRequests;
-pub use traitor::{Lie, Traitor};
+pub use traitor::{Forgery, Traitor};
 pub use types::{CatchUp, Incarnation, Members, NodeId, Refusal, RequestId, Role, Status, Time, Version};

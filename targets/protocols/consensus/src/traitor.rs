@@ -17,11 +17,11 @@ const FORGED_ONE_IN: u64 = 3;
 
 /// What a Byzantine node sends instead of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Lie<M> {
+pub enum Forgery<M> {
     /// The host may substitute an earlier message, possibly one that was addressed to another node.
     Any,
     /// The original message, because forging it would gain nothing or would be detected.
-    Truth,
+    Unchanged,
     /// These messages, or none.
     Instead(Vec<M>),
 }
@@ -59,10 +59,10 @@ impl<M: Clone + Debug> Traitor<M> {
     ) -> Vec<Outgoing<M>> {
         let mut sent = Vec::with_capacity(messages.len());
         for (to, message) in messages {
-            let lies = match core.lie(to, &message) {
-                Lie::Truth => vec![message],
-                Lie::Any => vec![self.maybe_replace(to, message)],
-                Lie::Instead(lies) => {
+            let lies = match core.forge(to, &message) {
+                Forgery::Unchanged => vec![message],
+                Forgery::Any => vec![self.maybe_replace(to, message)],
+                Forgery::Instead(lies) => {
                     self.forged += u64::from(!matches!(&lies[..], [only] if is_same(only, &message)));
                     lies
                 }

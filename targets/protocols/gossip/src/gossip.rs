@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Ready, RequestId, Setup, Time};
-use splitbrain_service::Answer;
+use splitbrain_service::Response;
 
 use crate::known::Known;
 use crate::message::{Change, Dot, Message, Record, Stamp, Update};
@@ -54,7 +54,7 @@ struct Batch {
     /// The updates to spread as rumors, each with its sender, which is this node for local writes.
     rumours: Vec<(NodeId, Update)>,
     /// The responses to the clients whose writes these are.
-    responses: Vec<(RequestId, Answer)>,
+    responses: Vec<(RequestId, Response)>,
     /// A peer that has more updates to send.
     request_more_from: Option<NodeId>,
 }
@@ -129,8 +129,8 @@ impl Gossip {
     }
 
     /// Responds to a local client.
-    pub(crate) fn answer(&mut self, id: RequestId, answer: &Answer) {
-        self.out.effects.push(Effect::Answer {
+    pub(crate) fn answer(&mut self, id: RequestId, answer: &Response) {
+        self.out.effects.push(Effect::Respond {
             id,
             result: answer.encode(),
             served_by: self.id,
@@ -149,7 +149,7 @@ impl Gossip {
     }
 
     /// Creates an update for a client's write, and responds once it is durable.
-    pub(crate) fn change(&mut self, id: RequestId, change: Change, answer: Answer) {
+    pub(crate) fn change(&mut self, id: RequestId, change: Change, answer: Response) {
         let dot = Dot {
             origin: self.id,
             number: self.accepted.last(self.id) + 1,

@@ -1,12 +1,12 @@
 //! The simulator's invariant checks see only the members. There is no log or leader to inspect, so correctness is
 //! checked from the clients' history.
 
-use splitbrain_consensus::{Inspect, NodeId, Words};
+use splitbrain_consensus::{Inspect, NodeId, Terminology};
 
 use crate::Gossip;
 
 impl Inspect for Gossip {
-    const WORDS: Words = Words::WITHOUT_LOG;
+    const TERMINOLOGY: Terminology = Terminology::WITHOUT_LOG;
 
     fn voters(&self) -> Vec<NodeId> {
         self.members.clone()

@@ -1,6 +1,6 @@
 //! Mutants: deliberate bugs that each break one rule needed for convergence or for the guarantees to clients.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -20,57 +20,57 @@ pub enum Mutant {
     /// Log compaction drops the last set element.
     RewriteLosesElement,
     /// Generated IDs omit the node's incarnation.
-    IdsBeginAnew,
+    IdsRestart,
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::AckBeforeDisk,
         name: "ack-before-disk",
         breaks: "an update is on the disk of the node that accepted it before it is exposed",
         anomaly: "lost element after power failure",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CountsAdded,
         name: "counts-added",
         breaks: "counters are merged per node, and the later total replaces the earlier one (Shapiro et al. \
              2011)",
         anomaly: "counter value too high",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::DigestClaimsGaps,
         name: "digest-claims-gaps",
         breaks: "a digest lists only updates that the node has, since a rumor may die out before it reaches \
              every node (Demers et al. 1987; van Renesse et al. 2008)",
         anomaly: "an element that never reaches some nodes",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ClockNotRestored,
         name: "clock-not-restored",
         breaks: "a restarted node never reuses a timestamp",
         anomaly: "a write that loses to an older one, non-monotonic reads at a node",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ClockNotAdvanced,
         name: "clock-not-advanced",
         breaks: "a node that receives a timestamp issues only later ones afterwards (Lamport 1978)",
         anomaly: "a write that loses to an older one, non-monotonic reads at a node",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LastArrivalWins,
         name: "last-arrival-wins",
         breaks: "the write with the later timestamp wins, not the one that arrives later (Shapiro et al. 2011)",
         anomaly: "non-monotonic reads at a node",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::RewriteLosesElement,
         name: "rewrite-loses-element",
         breaks: "a compacted log keeps every update that was not superseded",
         anomaly: "element lost by a restarted node",
     },
-    Planted {
-        mutant: Mutant::IdsBeginAnew,
+    MutantDescription {
+        mutant: Mutant::IdsRestart,
         name: "ids-begin-anew",
         breaks: "an id includes the incarnation of the node that issued it",
         anomaly: "duplicate id",

@@ -3,7 +3,7 @@
 
 use splitbrain_consensus::{Effect, Refusal, RequestId};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 
 use crate::Gossip;
 use crate::message::Change;
@@ -17,14 +17,14 @@ const INCARNATION_BITS: u32 = i64::BITS - 1 - COUNT_BITS - NODE_BITS;
 impl Gossip {
     pub(crate) fn write(&mut self, id: RequestId, command: &[u8]) {
         match Command::decode(command) {
-            Err(_) => self.answer(id, &Answer::Malformed),
+            Err(_) => self.answer(id, &Response::Malformed),
             Ok(Command::Write { key, value }) => {
                 let stamp = self.next_stamp();
                 let version = stamp.version();
                 self.change(
                     id,
                     Change::Write { key, value, stamp },
-                    Answer::Written { version },
+                    Response::Written { version },
                 );
             }
             Ok(Command::Cas { .. }) => self.refuse(id, Refusal::NotSupported),
@@ -37,7 +37,7 @@ impl Gossip {
 
     fn write_step(&mut self, id: RequestId, step: Step) {
         // No node knows the global size of a set or value of a counter, so the result is empty.
-        let done = Answer::Steps(vec![Content::Nothing]);
+        let done = Response::Steps(vec![Content::Nothing]);
         match step {
             Step::Append(Object { kind: Kind::Set, key }, element) => {
                 self.change(id, Change::Element { set: key, element }, done);
@@ -55,7 +55,7 @@ impl Gossip {
                 self.change(id, Change::Count { counter: key, total }, done);
             }
             Step::Add(Object { kind: Kind::Ids, .. }, _) => match self.next_id() {
-                Some(unique) => self.answer(id, &Answer::Steps(vec![Content::Number(unique)])),
+                Some(unique) => self.answer(id, &Response::Steps(vec![Content::Number(unique)])),
                 None => self.refuse(id, Refusal::Unavailable),
             },
             _ => self.refuse(id, Refusal::NotSupported),
@@ -66,7 +66,7 @@ impl Gossip {
     /// the counter or the incarnation overflows its bits.
     fn next_id(&mut self) -> Option<i64> {
         self.ids += 1;
-        let incarnation = match self.is(Mutant::IdsBeginAnew) {
+        let incarnation = match self.is(Mutant::IdsRestart) {
             true => 0,
             false => self.incarnation.0,
         };
@@ -77,14 +77,14 @@ impl Gossip {
 
     pub(crate) fn read_local(&mut self, id: RequestId, query: &[u8]) {
         let answer = match Query::decode(query) {
-            Err(_) => Some(Answer::Malformed),
+            Err(_) => Some(Response::Malformed),
             Ok(Query::Read { key }) => {
                 let (value, version) = self.replica.register(key);
-                Some(Answer::Value { value, version })
+                Some(Response::Value { value, version })
             }
             Ok(Query::Steps(steps)) => {
                 let contents: Option<_> = steps.iter().map(|step| self.read_step(step)).collect();
-                contents.map(Answer::Steps)
+                contents.map(Response::Steps)
             }
         };
         match answer {

@@ -1,17 +1,17 @@
 //! The node state that the simulator's invariant checks inspect.
 
 use splitbrain_consensus::sim::invariants::digest;
-use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
+use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Terminology, Version};
 
 use crate::ParallelRaft;
 use crate::message::Index;
 use crate::node::RoleState;
 
 impl Inspect for ParallelRaft {
-    const WORDS: Words = Words {
+    const TERMINOLOGY: Terminology = Terminology {
         term: "term",
         entry: "entry",
-        place: |version| format!("index {}", version.0),
+        format_position: |version| format!("index {}", version.0),
         elected: "elected",
         one_leader: "one-leader",
         log_matching: "log-matching",

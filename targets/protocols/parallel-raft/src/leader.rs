@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::{NodeId, TakenRequests, Time};
+use splitbrain_consensus::{NodeId, RequestDeduplicator, Time};
 
 use crate::message::{Committed, Entry, Index, Message, Payload};
 use crate::node::{MESSAGE_BYTES_MAX, RoleState};
@@ -36,7 +36,7 @@ pub(crate) struct Leader {
     /// When to next check for a quorum and retransmit. Extra heartbeats for reads do not postpone this.
     pub(crate) next_check: Time,
     pub(crate) reads: VecDeque<LeaderRead>,
-    pub(crate) taken: TakenRequests,
+    pub(crate) taken: RequestDeduplicator,
 }
 
 /// The leader's view of another member.
@@ -81,7 +81,7 @@ impl Leader {
             next_heartbeat: now,
             next_check: now,
             reads: VecDeque::new(),
-            taken: TakenRequests::default(),
+            taken: RequestDeduplicator::default(),
         }
     }
 

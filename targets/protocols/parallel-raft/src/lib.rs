@@ -72,7 +72,7 @@ mod requests;
 pub use footprint::Footprint;
 pub use mutants::{MUTANTS, Mutant};
 pub use node::ParallelRaft;
-pub use options::{Concerns, Options};
+pub use options::{KeysOf, Options};
 pub use reads::ReadMode;
 pub use splitbrain_consensus::UnknownReadMode;
 pub use splitbrain_consensus::options::OptionError;

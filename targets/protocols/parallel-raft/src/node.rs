@@ -215,10 +215,8 @@ impl ParallelRaft {
     fn footprint(&self, payload: &Payload) -> Footprint {
         match payload {
             Payload::Noop => Footprint::default(),
-            Payload::Command { command, .. } => {
-                Footprint::new((self.options.command_concerns)(command), true)
-            }
-            Payload::Read { query, .. } => Footprint::new((self.options.query_concerns)(query), false),
+            Payload::Command { command, .. } => Footprint::new((self.options.command_keys)(command), true),
+            Payload::Read { query, .. } => Footprint::new((self.options.query_keys)(query), false),
         }
     }
 }

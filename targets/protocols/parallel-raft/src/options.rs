@@ -5,7 +5,7 @@ use splitbrain_consensus::options::{self, COUNT_MAX, OptionError, Setting};
 use crate::mutants::Mutant;
 
 /// Returns the keys that an encoded command or query accesses, as integers.
-pub type Concerns = fn(&[u8]) -> Vec<u64>;
+pub type KeysOf = fn(&[u8]) -> Vec<u64>;
 
 /// Timeouts, limits and the mutant. Times are in microseconds on the node's own clock.
 #[derive(Clone, Debug)]
@@ -31,9 +31,9 @@ pub struct Options {
     /// The chunk size for snapshot transfer, in bytes.
     pub snapshot_piece_bytes: usize,
     /// The keys of a command. By default all commands share one key, so entries are applied in order.
-    pub command_concerns: Concerns,
+    pub command_keys: KeysOf,
     /// The keys of a query.
-    pub query_concerns: Concerns,
+    pub query_keys: KeysOf,
     /// The enabled mutant, if any.
     pub mutant: Option<Mutant>,
 }
@@ -53,8 +53,8 @@ impl Default for Options {
             snapshot_threshold_entries: 2_500,
             snapshot_trailing_entries: 500,
             snapshot_piece_bytes: 64 * 1024,
-            command_concerns: |_| vec![0],
-            query_concerns: |_| vec![0],
+            command_keys: |_| vec![0],
+            query_keys: |_| vec![0],
             mutant: None,
         }
     }

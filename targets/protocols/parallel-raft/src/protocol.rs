@@ -117,7 +117,7 @@ impl Protocol for ParallelRaft {
         }
     }
 
-    fn is_whole(&self) -> bool {
+    fn is_applied_contiguously(&self) -> bool {
         self.applier.beyond.is_empty()
     }
 

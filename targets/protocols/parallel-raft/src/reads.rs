@@ -55,7 +55,7 @@ pub(crate) struct LeaderRead {
 
 impl ParallelRaft {
     pub(crate) fn start_read(&mut self, id: RequestId, mode: ReadMode, query: Vec<u8>) {
-        let keys = (self.options.query_concerns)(&query);
+        let keys = (self.options.query_keys)(&query);
         match (mode, keys.as_slice()) {
             (ReadMode::Local, _) if self.may_serve_local_reads() => {
                 self.out.effect(Effect::Read { id, query });

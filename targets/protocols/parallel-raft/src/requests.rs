@@ -35,7 +35,7 @@ impl ParallelRaft {
     pub(crate) fn on_forward(&mut self, term: Term, payload: Payload) {
         if let RoleState::Leader(leader) = &mut self.role
             && term == self.term
-            && payload.id().is_some_and(|id| leader.taken.take(id))
+            && payload.id().is_some_and(|id| leader.taken.accept(id))
         {
             self.enqueue(payload);
         }

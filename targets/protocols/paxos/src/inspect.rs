@@ -1,17 +1,17 @@
 //! Exposes a Paxos node's state to the simulator's invariants.
 
 use splitbrain_consensus::sim::invariants::digest;
-use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
+use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Terminology, Version};
 
 use crate::Paxos;
 use crate::message::Slot;
 use crate::paxos::RoleState;
 
 impl Inspect for Paxos {
-    const WORDS: Words = Words {
+    const TERMINOLOGY: Terminology = Terminology {
         term: "ballot",
         entry: "value",
-        place: |version| format!("slot {}", version.0),
+        format_position: |version| format!("slot {}", version.0),
         elected: "promised",
         one_leader: "one-leader",
         log_matching: "log-matching",

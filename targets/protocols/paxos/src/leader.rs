@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use splitbrain_consensus::quorum::Quorum;
-use splitbrain_consensus::{NodeId, TakenRequests, Time};
+use splitbrain_consensus::{NodeId, RequestDeduplicator, Time};
 
 use crate::message::{Message, Slot, Value, Vote};
 use crate::paxos::{MESSAGE_BYTES_MAX, RoleState};
@@ -27,7 +27,7 @@ pub(crate) struct Leader {
     /// When each member last responded.
     last_contact: BTreeMap<NodeId, Time>,
     pub(crate) next_heartbeat: Time,
-    pub(crate) forwarded: TakenRequests,
+    pub(crate) forwarded: RequestDeduplicator,
 }
 
 /// A proposal that is not known to be chosen.
@@ -48,7 +48,7 @@ impl Leader {
             announced: Slot(first.0 - 1),
             last_contact: members.iter().map(|id| (*id, now)).collect(),
             next_heartbeat: now,
-            forwarded: TakenRequests::default(),
+            forwarded: RequestDeduplicator::default(),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Mutants: deliberate bugs that are enabled at run time. Each violates one rule that Paxos depends on. A
 //! harness that misses a mutant would miss the same bug in a real system.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -37,87 +37,87 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::PromiseForgotten,
         name: "promise-forgotten",
         breaks: "an acceptor remembers its promise even if it fails and restarts (Paxos Made Simple, §2.2)",
         anomaly: "two values chosen in one slot: divergent replicas, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AcceptanceForgotten,
         name: "acceptance-forgotten",
         breaks: "an acceptor remembers what it accepted even if it fails and restarts (Paxos Made Simple, §2.2)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AcceptedBeforeSync,
         name: "accepted-before-sync",
         breaks: "an acceptor records its response in stable storage before it sends it (Paxos Made Simple, §2.5)",
         anomaly: "lost write after power failure",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AcceptsBelowPromise,
         name: "accepts-below-promise",
         breaks: "an acceptor that has promised a ballot rejects proposals from earlier ballots (Paxos Made \
              Simple, §2.2)",
         anomaly: "two values chosen in one slot: divergent replicas, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::BallotsShared,
         name: "ballots-shared",
         breaks: "proposers choose their numbers from disjoint sets (Paxos Made Simple, §2.5)",
         anomaly: "two leaders in one ballot",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AcceptedIgnored,
         name: "accepted-ignored",
         breaks: "if a majority reports an accepted value, no other value is proposed (Paxos Made Simple, §2.2)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::FirstAcceptedTaken,
         name: "first-accepted-taken",
         breaks: "the proposer picks the reported value with the highest ballot (Paxos Made Simple, §2.2)",
         anomaly: "two values chosen in one slot: divergent replicas, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::GapNotFilled,
         name: "gap-not-filled",
         breaks: "a new leader fills gaps with no-ops so that later slots can be applied (Paxos Made Simple, §3)",
         anomaly: "the state machine stalls",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::MajorityAsHalf,
         name: "majority-as-half",
         breaks: "any two majorities share an acceptor (Paxos Made Simple, §2.2)",
         anomaly: "two leaders that both decide: stale read, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AnswerBeforeChosen,
         name: "answer-before-chosen",
         breaks: "a value is chosen only when a majority has accepted it (Paxos Made Simple, §2.1)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AnyBallotChosen,
         name: "any-ballot-chosen",
         breaks: "a learner never learns that a value is chosen unless it is (Paxos Made Simple, §2.1)",
         anomaly: "read of an uncommitted write, divergent replicas",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AppliedOutOfOrder,
         name: "applied-out-of-order",
         breaks: "all servers execute the same commands in slot order (Paxos Made Simple, §3)",
         anomaly: "divergent replicas",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SnapshotForgetsLast,
         name: "snapshot-forgets-last",
         breaks: "a snapshot covers every slot up to its own (Paxos Made Live)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LocalReadAfterRestart,
         name: "local-read-after-restart",
         breaks: "local reads are monotonic at each node, even across restarts (the claim of local)",

@@ -19,7 +19,7 @@ pub struct Options {
     /// Which nodes act as proposers.
     pub leader: Leadership,
     /// The minimum election timeout. The actual timeout is random, between this and twice this.
-    pub patience_us: u64,
+    pub election_timeout_us: u64,
     /// The interval between a leader's heartbeats.
     pub heartbeat_interval_us: u64,
     /// A leader steps down if no majority responds for this long.
@@ -44,7 +44,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             leader: Leadership::One,
-            patience_us: 200_000,
+            election_timeout_us: 200_000,
             heartbeat_interval_us: 40_000,
             leader_quorum_timeout_us: 1_000_000,
             window_slots: 1_024,
@@ -82,7 +82,7 @@ impl Options {
     /// All options except `leader`, for protocols that embed Paxos.
     pub fn numeric_settings(&mut self) -> Vec<Setting<'_>> {
         vec![
-            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("patience-ms", &mut self.election_timeout_us),
             Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
             Setting::millis("leader-quorum-timeout-ms", &mut self.leader_quorum_timeout_us),
             Setting::count("window-slots", &mut self.window_slots),

@@ -48,7 +48,7 @@ impl Paxos {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        if leader.ballot == ballot && value.id().is_some_and(|id| leader.forwarded.take(id)) {
+        if leader.ballot == ballot && value.id().is_some_and(|id| leader.forwarded.accept(id)) {
             self.enqueue(value);
         }
     }
@@ -113,7 +113,7 @@ impl Paxos {
 
     /// Aborts requests that have timed out, so that proposers do not keep dueling for clients that have left.
     pub(crate) fn drop_overdue(&mut self) {
-        let (now, timeout_us) = (self.now, 2 * self.options.patience_us);
+        let (now, timeout_us) = (self.now, 2 * self.options.election_timeout_us);
         let is_late = |since: Time| now.micros_since(since) >= timeout_us;
         while let Some((_, value)) = self.requests.waiting.pop_front_if(|(since, _)| is_late(*since)) {
             self.fail_request(&value, Refusal::Unavailable);

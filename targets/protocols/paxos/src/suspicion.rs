@@ -17,7 +17,7 @@ use crate::{Ballot, Paxos};
 impl Paxos {
     /// Restarts the election timer with a randomized timeout.
     pub(crate) fn reset_election_timer(&mut self) {
-        let min_us = self.options.patience_us;
+        let min_us = self.options.election_timeout_us;
         self.election_deadline = self.now.plus_micros(min_us + self.rng.next_u64() % min_us);
     }
 
@@ -60,7 +60,8 @@ impl Paxos {
     /// Handles `Suspect`. A node that is the leader or has a live leader ignores it. The exception is a
     /// `Suspect` from that leader itself, which an acceptor with a higher promised ballot has rejected.
     pub(crate) fn on_suspect(&mut self, from: NodeId, ballot: Ballot) {
-        let has_recent_contact = self.now.micros_since(self.leader_contact_at) < self.options.patience_us;
+        let has_recent_contact =
+            self.now.micros_since(self.leader_contact_at) < self.options.election_timeout_us;
         let has_other_leader = match &self.role {
             RoleState::Leader(_) => true,
             RoleState::Follower { leader: Some(leader) } => *leader != from && has_recent_contact,

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::{Lie, NodeId, RequestId};
+use splitbrain_consensus::{Forgery, NodeId, RequestId};
 
 use crate::Pbft;
 use crate::digest::Digest;
@@ -70,54 +70,54 @@ fn choice(to: NodeId, seq: Seq) -> u64 {
 
 impl Pbft {
     /// Returns what a traitor sends to `to` in place of `message`.
-    pub(crate) fn forge(&mut self, to: NodeId, message: &Message) -> Lie<Message> {
+    pub(crate) fn forge_message(&mut self, to: NodeId, message: &Message) -> Forgery<Message> {
         self.byzantine.is_active = true;
         match message {
             Message::PrePrepare { view, first, values } => {
                 let numbered = (first.0..).map(Seq).zip(values);
                 let values = numbered.map(|(seq, value)| self.conflicting_value(to, seq, value));
-                Lie::Instead(vec![Message::PrePrepare {
+                Forgery::Instead(vec![Message::PrePrepare {
                     view: *view,
                     first: *first,
                     values: values.collect(),
                 }])
             }
             Message::Prepare { view, .. } | Message::Commit { view, .. } => {
-                Lie::Instead(self.echo_votes(to, *view))
+                Forgery::Instead(self.echo_votes(to, *view))
             }
             Message::Standing(_) => {
                 let echo = self.echo_votes(to, self.view);
-                Lie::Instead([vec![message.clone()], echo].concat())
+                Forgery::Instead([vec![message.clone()], echo].concat())
             }
             Message::Reply { id, ordered, result } => match self.byzantine.stale_result(*id, result) {
-                Some(result) => Lie::Instead(vec![Message::Reply {
+                Some(result) => Forgery::Instead(vec![Message::Reply {
                     id: *id,
                     ordered: *ordered,
                     result,
                 }]),
-                None => Lie::Truth,
+                None => Forgery::Unchanged,
             },
             Message::ViewChange(change) if to.0.is_multiple_of(2) => {
-                Lie::Instead(vec![Message::ViewChange(ViewChange {
+                Forgery::Instead(vec![Message::ViewChange(ViewChange {
                     prepared: Vec::new(),
                     ..change.clone()
                 })])
             }
             // Withhold the new-view message from some replicas.
-            Message::NewView(_) if to.0.is_multiple_of(2) => Lie::Instead(Vec::new()),
-            Message::Learned { first, values } => Lie::Instead(vec![Message::Learned {
+            Message::NewView(_) if to.0.is_multiple_of(2) => Forgery::Instead(Vec::new()),
+            Message::Learned { first, values } => Forgery::Instead(vec![Message::Learned {
                 first: *first,
                 values: vec![Value::Null; values.len()],
             }]),
             Message::Checkpoint { seq, .. } if to.0.is_multiple_of(2) => {
-                Lie::Instead(vec![Message::Checkpoint {
+                Forgery::Instead(vec![Message::Checkpoint {
                     seq: *seq,
                     digest: Digest::of(&(to, seq)),
                 }])
             }
-            Message::Piece { seq, offset, .. } => Lie::Instead(self.stale_chunk(*seq, *offset)),
+            Message::Piece { seq, offset, .. } => Forgery::Instead(self.stale_chunk(*seq, *offset)),
             // In particular, client requests are never forged.
-            _ => Lie::Truth,
+            _ => Forgery::Unchanged,
         }
     }
 

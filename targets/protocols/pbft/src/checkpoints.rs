@@ -234,8 +234,8 @@ impl Pbft {
         let since = |time| self.now.micros_since(time);
         let is_stuck = since(self.execution.at) >= self.options.patience_us / 2;
         let transfer = self.checkpoints.incoming.as_ref();
-        let is_late =
-            transfer.is_none_or(|incoming| since(incoming.requested_at) >= self.options.repeat_after_us);
+        let is_late = transfer
+            .is_none_or(|incoming| since(incoming.requested_at) >= self.options.retransmit_timeout_us);
         if !is_stuck || !is_late {
             return;
         }

@@ -154,7 +154,7 @@ impl Pbft {
 
     pub(crate) fn respond(&mut self, id: RequestId, result: Vec<u8>) {
         self.clients.open.remove(&id);
-        self.out.effect(Effect::Answer {
+        self.out.effect(Effect::Respond {
             id,
             result,
             served_by: self.id,
@@ -164,7 +164,7 @@ impl Pbft {
 
     /// Retransmits requests that have no result yet, and abandons those that reach the retry limit.
     pub(crate) fn retransmit_requests(&mut self) {
-        let after_us = self.options.repeat_after_us;
+        let after_us = self.options.retransmit_timeout_us;
         let open = self.clients.open.iter();
         let late = open.filter(|(_, open)| self.now.micros_since(open.sent_at) >= after_us);
         for (id, mode, sent) in late

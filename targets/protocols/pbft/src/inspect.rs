@@ -1,15 +1,15 @@
 //! The node state that the simulator's invariant checks inspect.
 
-use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
+use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Terminology, Version};
 
 use crate::Pbft;
 use crate::message::Seq;
 
 impl Inspect for Pbft {
-    const WORDS: Words = Words {
+    const TERMINOLOGY: Terminology = Terminology {
         term: "view",
         entry: "request",
-        place: |version| format!("sequence number {}", version.0),
+        format_position: |version| format!("sequence number {}", version.0),
         elected: "primary",
         one_leader: "one-primary",
         log_matching: "log-matching",

@@ -13,7 +13,7 @@ pub struct Options {
     /// The interval between status messages.
     pub heartbeat_interval_us: u64,
     /// The retransmission timeout for requests.
-    pub repeat_after_us: u64,
+    pub retransmit_timeout_us: u64,
     /// The number of requests between checkpoints. The water marks are twice this far apart.
     pub checkpoint_interval: u64,
     /// The maximum number of values or votes per message.
@@ -31,7 +31,7 @@ impl Default for Options {
         Self {
             patience_us: 300_000,
             heartbeat_interval_us: 40_000,
-            repeat_after_us: 100_000,
+            retransmit_timeout_us: 100_000,
             checkpoint_interval: 500,
             message_values_max: 256,
             state_piece_bytes: 64 * 1024,
@@ -49,7 +49,7 @@ impl Options {
         let settings = vec![
             Setting::millis("patience-ms", &mut self.patience_us),
             Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
-            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::millis("repeat-after-ms", &mut self.retransmit_timeout_us),
             Setting::count("checkpoint-interval", &mut self.checkpoint_interval),
             Setting::count("message-values-max", &mut self.message_values_max),
             Setting::count("state-piece-bytes", &mut self.state_piece_bytes),

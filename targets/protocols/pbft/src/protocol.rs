@@ -1,7 +1,7 @@
 //! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
-    CatchUp, Lie, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
+    CatchUp, Forgery, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version,
 };
 
 use crate::Pbft;
@@ -136,7 +136,7 @@ impl Protocol for Pbft {
         name.parse().ok()
     }
 
-    fn lie(&mut self, to: NodeId, message: &Message) -> Lie<Message> {
-        self.forge(to, message)
+    fn forge(&mut self, to: NodeId, message: &Message) -> Forgery<Message> {
+        self.forge_message(to, message)
     }
 }

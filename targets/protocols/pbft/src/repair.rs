@@ -51,7 +51,7 @@ impl Pbft {
     pub(crate) fn heartbeat(&mut self) {
         let interval_us = self.options.heartbeat_interval_us;
         self.repair.next_heartbeat = self.now.plus_micros(interval_us);
-        let expiry_us = EXPIRY_INTERVALS * self.options.repeat_after_us;
+        let expiry_us = EXPIRY_INTERVALS * self.options.retransmit_timeout_us;
         self.retransmit_requests();
         self.waiting.drop_expired(self.now, expiry_us);
         self.change_view_if_suspected();

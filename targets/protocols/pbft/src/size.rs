@@ -27,26 +27,26 @@ impl Size {
 
     /// f: the number of Byzantine replicas tolerated, less than a third of the members.
     #[must_use]
-    pub fn traitors(&self) -> usize {
+    pub fn max_faulty(&self) -> usize {
         self.members.len().saturating_sub(1) / 3
     }
 
     /// The quorum size, 2f + 1 out of 3f + 1. Any two quorums share more than f replicas.
     #[must_use]
     pub fn quorum(&self) -> usize {
-        (self.members.len() + self.traitors()) / 2 + 1
+        (self.members.len() + self.max_faulty()) / 2 + 1
     }
 
     /// f + 1, the size of a weak certificate: it includes at least one correct replica.
     #[must_use]
     pub fn weak(&self) -> usize {
-        self.traitors() + 1
+        self.max_faulty() + 1
     }
 
     /// n − f: the most replies that a node can wait for.
     #[must_use]
     pub fn all_but_faulty(&self) -> usize {
-        self.members.len() - self.traitors()
+        self.members.len() - self.max_faulty()
     }
 
     /// The primary of `view`.
@@ -69,12 +69,17 @@ mod tests {
     fn quorums_intersect_in_a_correct_replica_and_are_available() {
         for nodes in 1..=31 {
             let (size, n) = (size(nodes), usize::from(nodes));
-            assert!(2 * size.quorum() - n > size.traitors(), "{n} nodes");
+            assert!(2 * size.quorum() - n > size.max_faulty(), "{n} nodes");
             assert!(size.all_but_faulty() >= size.quorum(), "{n} nodes");
         }
         let figures = |nodes| {
             let size = size(nodes);
-            (size.traitors(), size.quorum(), size.weak(), size.all_but_faulty())
+            (
+                size.max_faulty(),
+                size.quorum(),
+                size.weak(),
+                size.all_but_faulty(),
+            )
         };
         assert_eq!(figures(4), (1, 3, 2, 3));
         assert_eq!(figures(7), (2, 5, 3, 5));

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_consensus::{Effect, NodeId, Refusal, RequestId, Time, Version};
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 
 use crate::message::{Cell, Message};
 use crate::reads::ReadMode;
@@ -61,7 +61,7 @@ impl Quorum {
                 self.send_to_pending(id.seq);
             }
             Ok(Command::Cas { .. } | Command::Steps(_)) => self.refuse(id, Refusal::NotSupported),
-            Err(_) => self.answer(id, &Answer::Malformed, self.id),
+            Err(_) => self.answer(id, &Response::Malformed, self.id),
         }
     }
 
@@ -72,7 +72,7 @@ impl Quorum {
                 self.send_to_pending(id.seq);
             }
             Ok(Query::Steps(_)) => self.refuse(id, Refusal::NotSupported),
-            Err(_) => self.answer(id, &Answer::Malformed, self.id),
+            Err(_) => self.answer(id, &Response::Malformed, self.id),
         }
     }
 
@@ -255,7 +255,7 @@ impl Quorum {
         match operation {
             Operation::Write(_) => {
                 let version = cell.stamp.version();
-                self.answer(id, &Answer::Written { version }, self.id);
+                self.answer(id, &Response::Written { version }, self.id);
             }
             Operation::Read(_) => self.respond_to_read(id, Some(cell), self.id),
         }
@@ -263,7 +263,7 @@ impl Quorum {
 
     /// Responds to a read.
     fn respond_to_read(&mut self, id: RequestId, cell: Option<Cell>, served_by: NodeId) {
-        let answer = Answer::Value {
+        let answer = Response::Value {
             value: cell.map(|cell| cell.value),
             version: cell.map_or(Version(0), |cell| cell.stamp.version()),
         };
@@ -271,9 +271,9 @@ impl Quorum {
     }
 
     /// Completes a request.
-    fn answer(&mut self, id: RequestId, answer: &Answer, served_by: NodeId) {
+    fn answer(&mut self, id: RequestId, answer: &Response, served_by: NodeId) {
         self.requests.remove(&id.seq);
-        self.out.effects.push(Effect::Answer {
+        self.out.effects.push(Effect::Respond {
             id,
             result: answer.encode(),
             served_by,
@@ -286,7 +286,7 @@ impl Quorum {
         if self.now < self.next_sweep {
             return;
         }
-        let (now, repeat_us) = (self.now, self.options.repeat_after_us);
+        let (now, repeat_us) = (self.now, self.options.retransmit_timeout_us);
         self.next_sweep = now.plus_micros(repeat_us);
         let late = |request: &&Request| now.micros_since(request.sent_at) >= repeat_us;
         let late: Vec<u64> = self

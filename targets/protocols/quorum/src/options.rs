@@ -40,7 +40,7 @@ pub struct Options {
     /// Whether fallback nodes store writes for unresponsive replicas and count toward quorums.
     pub hinted_hand_off: bool,
     /// The retransmission interval.
-    pub repeat_after_us: u64,
+    pub retransmit_timeout_us: u64,
     /// The request timeout.
     pub give_up_after_us: u64,
     /// The log is compacted when it has this many records more than twice the number of registers and hints.
@@ -60,7 +60,7 @@ impl Default for Options {
             w: None,
             read_repair: true,
             hinted_hand_off: false,
-            repeat_after_us: 100_000,
+            retransmit_timeout_us: 100_000,
             give_up_after_us: 1_000_000,
             compaction_threshold_records: 10_000,
             mutant: None,
@@ -142,7 +142,7 @@ impl Options {
             "w" => self.w = Some(nodes()?),
             "read-repair" => self.read_repair = switch()?,
             "hinted-hand-off" => self.hinted_hand_off = switch()?,
-            "repeat-after-ms" => self.repeat_after_us = time()?,
+            "repeat-after-ms" => self.retransmit_timeout_us = time()?,
             "give-up-after-ms" => self.give_up_after_us = time()?,
             _ => {
                 let records = number(u64::from(u32::MAX), "an integer from 1 to 4294967295")?;

@@ -1,7 +1,8 @@
 //! The [`Protocol`] implementation, which dispatches inputs and collects outputs.
 
 use splitbrain_consensus::{
-    CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Time, Version, Words,
+    CatchUp, Inspect, Members, NodeId, Protocol, Ready, RequestId, Role, Setup, Status, Terminology, Time,
+    Version,
 };
 
 use crate::Quorum;
@@ -93,7 +94,7 @@ impl Protocol for Quorum {
 }
 
 impl Inspect for Quorum {
-    const WORDS: Words = Words::WITHOUT_LOG;
+    const TERMINOLOGY: Terminology = Terminology::WITHOUT_LOG;
 
     fn voters(&self) -> Vec<NodeId> {
         self.ring.nodes().to_vec()

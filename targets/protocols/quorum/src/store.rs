@@ -55,7 +55,7 @@ impl Quorum {
             id: setup.id,
             incarnation: setup.incarnation,
             ring: Ring::new(setup.members, quorums.n),
-            next_sweep: now.plus_micros(options.repeat_after_us),
+            next_sweep: now.plus_micros(options.retransmit_timeout_us),
             options,
             quorums,
             now,

@@ -1,7 +1,7 @@
 //! *Write all, read one*: the same store with W = N and R = 1, as a separate system.
 
 use splitbrain_consensus::{
-    Inspect, Members, NodeId, Protocol, Ready, RequestId, Setup, Status, Time, Version, Words,
+    Inspect, Members, NodeId, Protocol, Ready, RequestId, Setup, Status, Terminology, Time, Version,
 };
 
 use crate::message::{Message, Record};
@@ -80,7 +80,7 @@ impl Protocol for Waro {
 }
 
 impl Inspect for Waro {
-    const WORDS: Words = Quorum::WORDS;
+    const TERMINOLOGY: Terminology = Quorum::TERMINOLOGY;
 
     fn voters(&self) -> Vec<NodeId> {
         self.0.voters()

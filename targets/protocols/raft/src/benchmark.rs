@@ -3,7 +3,7 @@
 //!
 //! The released `Mutant` and `Options` cannot grow, so a node selects these when it starts.
 
-use splitbrain_consensus::{Planted, Setup, Time, UnknownMutant, describe_mutants};
+use splitbrain_consensus::{MutantDescription, Setup, Time, UnknownMutant, describe_mutants};
 
 use crate::message::Record;
 use crate::{Options, Raft};
@@ -43,74 +43,74 @@ pub(crate) enum BenchmarkMutant {
     LeaderResumesTerm,
 }
 
-const MUTANTS: &[Planted<BenchmarkMutant>] = &[
-    Planted {
+const MUTANTS: &[MutantDescription<BenchmarkMutant>] = &[
+    MutantDescription {
         mutant: BenchmarkMutant::TransferOutlivesTerm,
         name: "transfer-outlives-term",
         breaks: "a leadership transfer ends with the term (thesis §3.10)",
         anomaly: "a leader that rejects all writes",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::CompactedLogHasNoTerm,
         name: "compacted-log-has-no-term",
         breaks: "a snapshot's last term stands for the entries that it replaces (§7)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::LeaseSurvivesTransfer,
         name: "lease-survives-transfer",
         breaks: "a leader gives up its lease before it transfers leadership (thesis §6.4.1)",
         anomaly: "stale lease read",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::SnapshotKeepsOldMembers,
         name: "snapshot-keeps-old-members",
         breaks: "a follower loads the configuration of a snapshot (figure 13, step 8)",
         anomaly: "two leaders that both commit: stale read, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::PendingWritesRejected,
         name: "pending-writes-rejected",
         breaks: "an uncommitted entry can still be committed in a later term (§5.4.2)",
         anomaly: "read of a failed write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::OlderLeaderIgnored,
         name: "older-leader-ignored",
         breaks: "a request of an earlier term is rejected with the current term (§5.1)",
         anomaly: "a node that never rejoins",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::LogResetBeforeSnapshot,
         name: "log-reset-before-snapshot",
         breaks: "a snapshot is on stable storage before the log is discarded (figure 13, steps 5 and 7)",
         anomaly: "a node that never starts again",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::LearnersConfirmReads,
         name: "learners-confirm-reads",
         breaks: "only a majority of voters confirms leadership (thesis §4.2.1, §6.4)",
         anomaly: "stale read",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::SnapshotNotRetried,
         name: "snapshot-not-retried",
         breaks: "a leader retries a request until the follower responds (§5.5)",
         anomaly: "a follower that never catches up",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::RemovedLeaderCommits,
         name: "removed-leader-commits",
         breaks: "a leader that is being removed needs a majority of the new configuration (§6)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::PurgedWritesRetried,
         name: "purged-writes-retried",
         breaks: "a command is applied at most once (§8)",
         anomaly: "a write that takes effect twice",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::LeaderResumesTerm,
         name: "leader-resumes-term",
         breaks: "a node starts as a follower (§5.2, figure 4)",

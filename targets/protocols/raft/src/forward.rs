@@ -38,7 +38,7 @@ impl Raft {
         let Some(leader) = self.role.leader_state_mut() else {
             return;
         };
-        if leader.transfer.is_none() && leader.forwarded.take(id) {
+        if leader.transfer.is_none() && leader.forwarded.accept(id) {
             self.append_as_leader(payload);
         }
     }

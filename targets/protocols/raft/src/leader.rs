@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::{NodeId, Refusal, TakenRequests, Time, branches};
+use splitbrain_consensus::{NodeId, Refusal, RequestDeduplicator, Time, branches};
 
 use crate::benchmark::BenchmarkMutant;
 use crate::membership::Membership;
@@ -26,7 +26,7 @@ pub(crate) struct LeaderState {
     pub(crate) next_heartbeat: Time,
     /// Reads that are waiting for a round or for the first commit of this term, in round order.
     pub(crate) reads: VecDeque<LeaderRead>,
-    pub(crate) forwarded: TakenRequests,
+    pub(crate) forwarded: RequestDeduplicator,
     pub(crate) transfer: Option<Transfer>,
     /// Set once the leader has sent `TimeoutNow`, because voters in that election do not wait for the lease
     /// to expire.
@@ -75,7 +75,7 @@ impl LeaderState {
             rounds: VecDeque::new(),
             next_heartbeat: raft.now,
             reads: VecDeque::new(),
-            forwarded: TakenRequests::default(),
+            forwarded: RequestDeduplicator::default(),
             transfer: raft.transfer_stuck.then(|| Transfer::stuck(raft)),
             lease_revoked: false,
             membership_target: None,

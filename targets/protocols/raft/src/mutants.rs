@@ -1,7 +1,7 @@
 //! Mutants: deliberate bugs that are enabled at run time. Each violates one rule that Raft's correctness
 //! depends on. A harness that misses a mutant would miss the same bug in a real system.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,131 +52,131 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::VoteNotPersisted,
         name: "vote-not-persisted",
         breaks: "votedFor is on stable storage before a vote is granted (§5.2, figure 2)",
         anomaly: "two leaders in one term",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::TermNotPersisted,
         name: "term-not-persisted",
         breaks: "currentTerm is on stable storage and never decreases (§5.1, figure 2)",
         anomaly: "two leaders in one term, or a committed write lost to an older log",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::VoteWithoutLogCheck,
         name: "vote-without-log-check",
         breaks: "a voter refuses candidates whose log is less up-to-date than its own (§5.4.1)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CommitOlderTerm,
         name: "commit-older-term",
         breaks: "only entries of the leader's own term are committed by counting (§5.4.2, figure 8)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ConflictNotTruncated,
         name: "conflict-not-truncated",
         breaks: "a follower deletes its entry that conflicts with the leader's, and all that follow (§5.3)",
         anomaly: "stale or phantom read, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::MajorityAsHalf,
         name: "majority-as-half",
         breaks: "any two quorums share a node (§5.2)",
         anomaly: "two leaders that both commit: stale read, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AnswerBeforeCommit,
         name: "answer-before-commit",
         breaks: "a client gets a response only after its entry is committed (§5.3)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ApplyBeforeCommit,
         name: "apply-before-commit",
         breaks: "only committed entries are applied (§5.3)",
         anomaly: "read of an uncommitted write, divergent replicas",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ReadIndexWithoutHeartbeat,
         name: "read-index-without-heartbeat",
         breaks: "a leader confirms its leadership before it serves a read (§8, thesis §6.4)",
         anomaly: "stale read",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ReadIndexWithoutOwnTerm,
         name: "read-index-without-own-term",
         breaks: "a leader knows the commit index only after committing an entry in its own term (§8, thesis \
              §6.4)",
         anomaly: "stale read after a leader change",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::FollowerReadWithoutWait,
         name: "follower-read-without-wait",
         breaks: "a read waits until the state machine has reached the read index (thesis §6.4)",
         anomaly: "stale read",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SnapshotForgetsLast,
         name: "snapshot-forgets-last",
         breaks: "a snapshot contains every entry up to its last included index (§7)",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SnapshotNotRestored,
         name: "snapshot-not-restored",
         breaks: "a follower resets its state machine to the leader's snapshot (figure 13, step 8)",
         anomaly: "stale read at a follower, divergent replicas",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LocalReadAfterRestart,
         name: "local-read-after-restart",
         breaks: "local reads are monotonic at each node, even across restarts (the claim of follower-local)",
         anomaly: "non-monotonic reads at a node",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LeaseIgnoresDrift,
         name: "lease-ignores-drift",
         breaks: "a lease is shorter than the election timeout by the bound on clock drift (thesis §6.4.1)",
         anomaly: "stale lease read",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::AckBeforeSync,
         name: "ack-before-sync",
         breaks: "entries are on stable storage before they are acknowledged (figure 2)",
         anomaly: "lost write after power failure",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ChangeWithoutJoint,
         name: "change-without-joint",
         breaks: "membership changes go through a joint configuration, never directly from old to new (§6, \
              figure 10)",
         anomaly: "two leaders that both commit: stale read, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ConflictNotProbed,
         name: "conflict-not-probed",
         breaks: "when a follower rejects entries, the leader retries with earlier ones until their logs match \
              (§5.3)",
         anomaly: "a follower that never catches up",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::PreVoteCounted,
         name: "pre-vote-counted",
         breaks: "a pre-vote binds nobody, and is not a vote (thesis §9.6)",
         anomaly: "two leaders in one term",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ReadIndexOfOldRound,
         name: "read-index-of-old-round",
         breaks: "the heartbeats that confirm a read begin after it (thesis §6.4)",
         anomaly: "stale read",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::OverwriteNotReplayed,
         name: "overwrite-not-replayed",
         breaks: "deleted entries stay deleted after a restart (§5.3)",

@@ -345,7 +345,7 @@ impl Raft {
             return;
         }
         match result {
-            Some(result) => self.effect(Effect::Answer {
+            Some(result) => self.effect(Effect::Respond {
                 id,
                 result,
                 served_by: from,

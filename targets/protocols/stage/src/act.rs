@@ -6,16 +6,16 @@ use goldenscript::Command;
 use splitbrain_consensus::options::Configurable;
 use splitbrain_consensus::{NodeId, Protocol, Refusal, Role, StateMachine, Status, Version};
 
-use crate::{Envelope, Stage, text};
+use crate::{Envelope, TestCluster, text};
 
 /// Adapts a protocol to the test cluster: encodes client requests and formats the trace.
-pub trait Act: Sized {
+pub trait TestAdapter: Sized {
     /// The protocol.
     type Core: Protocol<Options: Configurable>;
-    /// The replicated state machine: [`Names`](crate::Names), unless the core stores its own data.
+    /// The replicated state machine: [`TextStore`](crate::TextStore), unless the core stores its own data.
     type Machine: StateMachine + Default;
-    /// Protocol-specific script commands, or [`NoOrder`] if there are none.
-    type Order: for<'a> TryFrom<&'a Command, Error = Box<dyn Error>>;
+    /// Protocol-specific script commands, or [`NoScriptCommand`] if there are none.
+    type ScriptCommand: for<'a> TryFrom<&'a Command, Error = Box<dyn Error>>;
 
     /// Whether a cut link drops a message when it is sent, so that earlier ones still arrive. Otherwise it drops it on
     /// delivery.
@@ -65,12 +65,12 @@ pub trait Act: Sized {
     }
 
     /// Formats a position in the total order.
-    fn place(version: Version) -> String {
+    fn format_position(version: Version) -> String {
         version.0.to_string()
     }
 
     /// Formats a node's role: `leader in term 2`.
-    fn stance(status: &Status) -> String {
+    fn format_role(status: &Status) -> String {
         let term = format!("term {}", status.term);
         match (status.role, status.leader) {
             (Role::Leader, _) => format!("leader in {term}"),
@@ -85,20 +85,20 @@ pub trait Act: Sized {
     }
 
     /// A hook for additional checks or trace output on an event at node `id`.
-    fn observe(_stage: &mut Stage<Self>, _id: NodeId, _event: Event<'_, Self::Core>) {}
+    fn observe(_stage: &mut TestCluster<Self>, _id: NodeId, _event: Event<'_, Self::Core>) {}
 
     /// Executes a protocol-specific script command.
-    fn carry_out(stage: &mut Stage<Self>, order: &Self::Order) {
+    fn execute(stage: &mut TestCluster<Self>, order: &Self::ScriptCommand) {
         let _ = (stage, order);
     }
 }
 
-/// An event passed to [`Act::observe`].
+/// An event passed to [`TestAdapter::observe`].
 pub enum Event<'a, P: Protocol> {
     /// The node sends a message.
     Sends(&'a Envelope<P::Message>),
     /// A message for the node is lost, by a script's command or because the node is down.
-    Misses(&'a Envelope<P::Message>),
+    Drops(&'a Envelope<P::Message>),
     /// The node writes records; with `true`, they replace its log.
     Writes(&'a [P::Record], bool),
     /// The node's disk has synced.
@@ -111,9 +111,9 @@ pub enum Event<'a, P: Protocol> {
 
 /// The empty set of protocol-specific script commands.
 #[derive(Clone, Copy, Debug)]
-pub enum NoOrder {}
+pub enum NoScriptCommand {}
 
-impl TryFrom<&Command> for NoOrder {
+impl TryFrom<&Command> for NoScriptCommand {
     type Error = Box<dyn Error>;
 
     fn try_from(command: &Command) -> Result<Self, Self::Error> {

@@ -5,11 +5,11 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use splitbrain_consensus::NodeId;
 
-use crate::{Act, Answer, Envelope, Stage};
+use crate::{Envelope, Response, TestAdapter, TestCluster};
 
 /// A random step that applies to any protocol.
 #[derive(Clone, Copy, Debug)]
-pub enum Weather {
+pub enum RandomStep {
     /// Delivers a message, not necessarily the oldest.
     Deliver(Index),
     /// Delivers a message and leaves a duplicate in flight.
@@ -27,60 +27,60 @@ pub enum Weather {
 }
 
 /// Generates random steps for a cluster of `nodes` nodes.
-pub fn weather(nodes: u16) -> impl Strategy<Value = Weather> {
+pub fn random_step(nodes: u16) -> impl Strategy<Value = RandomStep> {
     let index = any::<Index>;
     let node = move || (1..=nodes).prop_map(NodeId);
     prop_oneof![
-        100 => index().prop_map(Weather::Deliver),
-        10 => index().prop_map(Weather::DeliverCopy),
-        5 => index().prop_map(Weather::Lose),
-        14 => (node(), 1_u64..250).prop_map(|(id, ms)| Weather::Time(id, ms)),
-        40 => node().prop_map(Weather::Sync),
-        2 => (node(), 0_usize..8).prop_map(|(id, torn)| Weather::Crash(id, torn)),
-        6 => node().prop_map(Weather::Start),
+        100 => index().prop_map(RandomStep::Deliver),
+        10 => index().prop_map(RandomStep::DeliverCopy),
+        5 => index().prop_map(RandomStep::Lose),
+        14 => (node(), 1_u64..250).prop_map(|(id, ms)| RandomStep::Time(id, ms)),
+        40 => node().prop_map(RandomStep::Sync),
+        2 => (node(), 0_usize..8).prop_map(|(id, torn)| RandomStep::Crash(id, torn)),
+        6 => node().prop_map(RandomStep::Start),
     ]
 }
 
 /// Time limits for recovery after the faults stop, in rounds of 20 ms.
 #[derive(Clone, Copy, Debug)]
-pub struct Calm {
+pub struct RecoveryLimits {
     /// The rounds allowed until a write succeeds.
     pub until_served: u32,
     /// The further rounds allowed until all nodes converge.
     pub until_equal: u32,
 }
 
-impl<A: Act> Stage<A> {
+impl<A: TestAdapter> TestCluster<A> {
     /// Removes a message in flight, or returns `None` if there is none.
     pub fn take(
         &mut self,
         place: Index,
     ) -> Option<Envelope<<A::Core as splitbrain_consensus::Protocol>::Message>> {
-        let on_their_way = self.on_their_way();
-        let at = (!on_their_way.is_empty()).then(|| place.index(on_their_way.len()))?;
-        on_their_way.remove(at)
+        let in_flight = self.in_flight();
+        let at = (!in_flight.is_empty()).then(|| place.index(in_flight.len()))?;
+        in_flight.remove(at)
     }
 
     /// Executes a random step.
-    pub fn suffer(&mut self, weather: Weather) {
-        match weather {
-            Weather::Deliver(place) => {
+    pub fn apply_step(&mut self, random_step: RandomStep) {
+        match random_step {
+            RandomStep::Deliver(place) => {
                 if let Some(envelope) = self.take(place) {
-                    self.hand_over(envelope);
+                    self.deliver_envelope(envelope);
                 }
             }
-            Weather::DeliverCopy(place) => {
+            RandomStep::DeliverCopy(place) => {
                 if let Some(envelope) = self.take(place) {
-                    self.on_their_way().push_back(envelope.clone());
-                    self.hand_over(envelope);
+                    self.in_flight().push_back(envelope.clone());
+                    self.deliver_envelope(envelope);
                 }
             }
-            Weather::Lose(place) => drop(self.take(place)),
-            Weather::Time(id, ms) => self.advance_ms(ms, &[id]),
-            Weather::Sync(id) => self.sync(id),
-            Weather::Crash(id, torn) => self.crash(id, torn),
-            Weather::Start(id) if self.core(id).is_none() => self.start(id),
-            Weather::Start(_) => {}
+            RandomStep::Lose(place) => drop(self.take(place)),
+            RandomStep::Time(id, ms) => self.advance_ms(ms, &[id]),
+            RandomStep::Sync(id) => self.sync(id),
+            RandomStep::Crash(id, torn) => self.crash(id, torn),
+            RandomStep::Start(id) if self.core(id).is_none() => self.start(id),
+            RandomStep::Start(_) => {}
         }
     }
 
@@ -89,8 +89,12 @@ impl<A: Act> Stage<A> {
     ///
     /// # Panics
     /// If no write succeeds in time, or the nodes do not converge.
-    pub fn calm_down(&mut self, calm: Calm, choose_node: impl Fn(&Self, u32, bool) -> Option<NodeId>) {
-        self.sync_by_hand = false;
+    pub fn assert_recovers(
+        &mut self,
+        calm: RecoveryLimits,
+        choose_node: impl Fn(&Self, u32, bool) -> Option<NodeId>,
+    ) {
+        self.manual_sync = false;
         for id in self.ids() {
             if self.core(id).is_none() {
                 self.start(id);
@@ -101,7 +105,7 @@ impl<A: Act> Stage<A> {
         for round in 0..calm.until_served {
             self.pass_round();
             let answer = write.and_then(|write| self.answer(write));
-            if matches!(answer, Some(Answer::Result(_))) {
+            if matches!(answer, Some(Response::Result(_))) {
                 break;
             }
             if let Some(node) = choose_node(self, round, write.is_none() || answer.is_some()) {
@@ -110,7 +114,7 @@ impl<A: Act> Stage<A> {
         }
         let answer = write.and_then(|write| self.answer(write));
         assert!(
-            matches!(answer, Some(Answer::Result(_))),
+            matches!(answer, Some(Response::Result(_))),
             "no write succeeded: {answer:?}"
         );
         (0..calm.until_equal).for_each(|_| self.pass_round());

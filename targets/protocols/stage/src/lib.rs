@@ -3,8 +3,9 @@
 //!
 //! This crate is internal to Splitbrain: its API can change in any release.
 //!
-//! A protocol implements [`Act`] to run in a [`Stage`], which hosts its cores. Unless a mutant is enabled, every step
-//! checks that each term has at most one leader and that all nodes apply the same command at each position.
+//! A protocol implements [`TestAdapter`] to run in a [`TestCluster`], which hosts its cores. Unless a mutant is
+//! enabled, every step checks that each term has at most one leader and that all nodes apply the same command at each
+//! position.
 //!
 //! Golden scripts are in each protocol's `tests/scripts`, named `subject_condition_outcome`, and [`scripts!`] generates
 //! a test for each. To see the effect of a change to a core, run them with `UPDATE_GOLDENFILES=1` and read the diff.
@@ -27,17 +28,17 @@ mod script;
 pub mod simulation;
 mod stage;
 
-pub use act::{Act, Event, NoOrder, refusal};
-pub use faults::{Calm, Weather, weather};
-pub use names::{Names, NoMachine, text};
-pub use network::{Envelope, Which};
+pub use act::{Event, NoScriptCommand, TestAdapter, refusal};
+pub use faults::{RandomStep, RecoveryLimits, random_step};
+pub use names::{NoMachine, TextStore, text};
+pub use network::{Envelope, MessageFilter};
 pub use options::assert_options;
-pub use script::{Node, ScriptRunner, which};
-pub use stage::{Answer, Stage, n};
+pub use script::{Node, ScriptRunner, message_filter};
+pub use stage::{Response, TestCluster, n};
 
 /// Generates a test for each golden script, and one that checks that all are listed:
-/// `scripts! { MyAct: first_script second_script }`. `scripts! { fn run_script: ... }` instead calls a function with each
-/// script's path.
+/// `scripts! { MyAdapter: first_script second_script }`. `scripts! { fn run_script: ... }` instead calls a function
+/// with each script's path.
 #[macro_export]
 macro_rules! scripts {
     (fn $run_script:path: $($name:ident)*) => {
@@ -69,8 +70,8 @@ macro_rules! scripts {
 }
 
 /// Asserts that the scenario of each mutant shows its anomaly with the mutant, and not without it.
-pub fn assert_mutants_show<M: Copy, S: Fn(Option<M>) -> bool>(
-    mutants: &[splitbrain_consensus::Planted<M>],
+pub fn assert_scenarios_expose_mutants<M: Copy, S: Fn(Option<M>) -> bool>(
+    mutants: &[splitbrain_consensus::MutantDescription<M>],
     scenario: fn(M) -> S,
 ) {
     for info in mutants {

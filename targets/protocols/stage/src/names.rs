@@ -7,11 +7,11 @@ use splitbrain_consensus::{StateMachine, Version};
 /// A key-value store. The command `x=1` sets a key, the query `x` returns `x=1` or `x=none`, and a snapshot is
 /// `x=1 y=2`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Names {
+pub struct TextStore {
     values: BTreeMap<String, String>,
 }
 
-impl StateMachine for Names {
+impl StateMachine for TextStore {
     fn apply(&mut self, _version: Version, command: &[u8]) -> Vec<u8> {
         match text(command).split_once('=') {
             Some((name, value)) => {

@@ -17,7 +17,7 @@ pub struct Envelope<M> {
 
 /// A message filter. An unset field matches every message.
 #[derive(Clone, Debug, Default)]
-pub struct Which {
+pub struct MessageFilter {
     /// The sender.
     pub from: Option<NodeId>,
     /// The recipient.
@@ -28,7 +28,7 @@ pub struct Which {
     pub count: Option<usize>,
 }
 
-impl Which {
+impl MessageFilter {
     /// All messages of a kind.
     #[must_use]
     pub fn of_kind(kind: &str) -> Self {
@@ -55,7 +55,7 @@ pub(crate) struct Network<M> {
     pub(crate) in_flight: VecDeque<Envelope<M>>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Filters for the messages to hold back until they are released.
-    holds: Vec<Which>,
+    holds: Vec<MessageFilter>,
     held: Vec<Envelope<M>>,
     /// The kind of a message.
     kind: fn(&M) -> String,
@@ -72,7 +72,7 @@ impl<M: Clone> Network<M> {
         }
     }
 
-    fn matches(&self, which: &Which, envelope: &Envelope<M>) -> bool {
+    fn matches(&self, which: &MessageFilter, envelope: &Envelope<M>) -> bool {
         which.from.is_none_or(|from| from == envelope.from)
             && which.to.is_none_or(|to| to == envelope.to)
             && which
@@ -88,7 +88,7 @@ impl<M: Clone> Network<M> {
         }
     }
 
-    pub(crate) fn hold(&mut self, which: Which) {
+    pub(crate) fn hold(&mut self, which: MessageFilter) {
         let selected = self.take_all(&which);
         self.held.extend(selected);
         self.holds.push(which);
@@ -100,18 +100,18 @@ impl<M: Clone> Network<M> {
     }
 
     /// Removes and returns the first matching message.
-    pub(crate) fn take(&mut self, which: &Which) -> Option<Envelope<M>> {
+    pub(crate) fn take(&mut self, which: &MessageFilter) -> Option<Envelope<M>> {
         let mut all = self.in_flight.iter();
         let at = all.position(|envelope| self.matches(which, envelope))?;
         self.in_flight.remove(at)
     }
 
-    pub(crate) fn take_all(&mut self, which: &Which) -> Vec<Envelope<M>> {
+    pub(crate) fn take_all(&mut self, which: &MessageFilter) -> Vec<Envelope<M>> {
         let selected = std::iter::from_fn(|| self.take(which));
         selected.take(which.count.unwrap_or(usize::MAX)).collect()
     }
 
-    pub(crate) fn duplicate(&mut self, which: &Which) {
+    pub(crate) fn duplicate(&mut self, which: &MessageFilter) {
         let selected = self
             .in_flight
             .iter()

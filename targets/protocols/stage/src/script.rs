@@ -7,7 +7,7 @@ use std::str::FromStr;
 use goldenscript::{Command, Context, Runner};
 use splitbrain_consensus::{NodeId, Protocol as _};
 
-use crate::{Act, Stage, Which};
+use crate::{MessageFilter, TestAdapter, TestCluster};
 
 /// A node as scripts write it: `n1`.
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +26,7 @@ impl FromStr for Node {
 
 /// The commands available in every script.
 #[derive(goldenscript::Command)]
-enum Order {
+enum ScriptCommand {
     /// Starts a new cluster. `joiners` start as non-members. Any option of the protocol may follow.
     Cluster {
         voters: u16,
@@ -140,11 +140,11 @@ const COMMANDS: &[&str] = &[
 ];
 
 /// Runs one golden script.
-pub struct ScriptRunner<A: Act> {
-    stage: Option<Stage<A>>,
+pub struct ScriptRunner<A: TestAdapter> {
+    stage: Option<TestCluster<A>>,
 }
 
-impl<A: Act> ScriptRunner<A> {
+impl<A: TestAdapter> ScriptRunner<A> {
     /// Runs a script and compares its trace with the expected output in the file.
     ///
     /// # Panics
@@ -157,18 +157,18 @@ impl<A: Act> ScriptRunner<A> {
     }
 }
 
-impl<A: Act> Runner for ScriptRunner<A> {
+impl<A: TestAdapter> Runner for ScriptRunner<A> {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _context: &Context) -> Result<String, Box<dyn Error>> {
         if !COMMANDS.contains(&command.name.as_str()) {
-            let order = A::Order::try_from(command)?;
+            let order = A::ScriptCommand::try_from(command)?;
             let stage = self.stage.as_mut().ok_or("there is no cluster yet")?;
-            A::carry_out(stage, &order);
-            return Ok(stage.take_story().join("\n"));
+            A::execute(stage, &order);
+            return Ok(stage.take_trace().join("\n"));
         }
-        let order = Order::try_from(command)?;
-        if let Order::Cluster {
+        let order = ScriptCommand::try_from(command)?;
+        if let ScriptCommand::Cluster {
             voters,
             observers,
             joiners,
@@ -177,21 +177,26 @@ impl<A: Act> Runner for ScriptRunner<A> {
         } = &order
         {
             let options = A::options(mutant.as_deref(), options)?;
-            let mut stage = Stage::new(*voters, observers.unwrap_or(0), options);
+            let mut stage = TestCluster::new(*voters, observers.unwrap_or(0), options);
             let members = voters + observers.unwrap_or(0);
             (1..=joiners.unwrap_or(0)).for_each(|joiner| stage.add(NodeId(members + joiner)));
             self.stage = Some(stage);
         }
         let stage = self.stage.as_mut().ok_or("there is no cluster yet")?;
-        carry_out(stage, &order)?;
-        Ok(stage.take_story().join("\n"))
+        execute(stage, &order)?;
+        Ok(stage.take_trace().join("\n"))
     }
 }
 
 /// The messages that the arguments of a command select.
 #[must_use]
-pub fn which(from: Option<Node>, to: Option<Node>, kind: Option<&String>, count: Option<usize>) -> Which {
-    Which {
+pub fn message_filter(
+    from: Option<Node>,
+    to: Option<Node>,
+    kind: Option<&String>,
+    count: Option<usize>,
+) -> MessageFilter {
+    MessageFilter {
         from: from.map(|node| node.0),
         to: to.map(|node| node.0),
         kind: kind.cloned(),
@@ -203,34 +208,38 @@ fn ids(nodes: &[Node]) -> Vec<NodeId> {
     nodes.iter().map(|node| node.0).collect()
 }
 
-fn carry_out<A: Act>(stage: &mut Stage<A>, order: &Order) -> Result<(), Box<dyn Error>> {
+fn execute<A: TestAdapter>(stage: &mut TestCluster<A>, order: &ScriptCommand) -> Result<(), Box<dyn Error>> {
     match order {
-        Order::Cluster { .. } => {}
-        Order::Run(ms) => stage.run_ms(*ms),
-        Order::Quiet(ms) => {
+        ScriptCommand::Cluster { .. } => {}
+        ScriptCommand::Run(ms) => stage.run_ms(*ms),
+        ScriptCommand::Quiet(ms) => {
             stage.traces_messages = false;
             stage.run_ms(*ms);
             stage.traces_messages = true;
         }
-        Order::Advance { ms, nodes } if nodes.is_empty() => stage.advance_ms(*ms, &stage.ids()),
-        Order::Advance { ms, nodes } => stage.advance_ms(*ms, &ids(nodes)),
-        Order::Timeout(node) => stage.time_out(node.0),
-        Order::Deliver {
+        ScriptCommand::Advance { ms, nodes } if nodes.is_empty() => stage.advance_ms(*ms, &stage.ids()),
+        ScriptCommand::Advance { ms, nodes } => stage.advance_ms(*ms, &ids(nodes)),
+        ScriptCommand::Timeout(node) => stage.time_out(node.0),
+        ScriptCommand::Deliver {
             from,
             to,
             kind,
             count,
-        } => stage.deliver(&which(*from, *to, kind.as_ref(), *count)),
-        Order::Lose { from, to, kind } => stage.lose(&which(*from, *to, kind.as_ref(), None)),
-        Order::Duplicate { from, to, kind } => stage.duplicate(&which(*from, *to, kind.as_ref(), None)),
-        Order::Partition(side) => stage.partition(&ids(side)),
-        Order::Cut { from, to } => stage.cut(from.0, to.0),
-        Order::Heal => stage.heal(),
-        Order::Crash { node, torn } => stage.crash(node.0, torn.unwrap_or(0)),
-        Order::Start(node) => stage.start(node.0),
-        Order::DisksByHand => stage.sync_by_hand = true,
-        Order::Sync(nodes) => ids(nodes).into_iter().for_each(|id| stage.sync(id)),
-        Order::Write { node, assignments } => {
+        } => stage.deliver(&message_filter(*from, *to, kind.as_ref(), *count)),
+        ScriptCommand::Lose { from, to, kind } => {
+            stage.lose(&message_filter(*from, *to, kind.as_ref(), None))
+        }
+        ScriptCommand::Duplicate { from, to, kind } => {
+            stage.duplicate(&message_filter(*from, *to, kind.as_ref(), None))
+        }
+        ScriptCommand::Partition(side) => stage.partition(&ids(side)),
+        ScriptCommand::Cut { from, to } => stage.cut(from.0, to.0),
+        ScriptCommand::Heal => stage.heal(),
+        ScriptCommand::Crash { node, torn } => stage.crash(node.0, torn.unwrap_or(0)),
+        ScriptCommand::Start(node) => stage.start(node.0),
+        ScriptCommand::DisksByHand => stage.manual_sync = true,
+        ScriptCommand::Sync(nodes) => ids(nodes).into_iter().for_each(|id| stage.sync(id)),
+        ScriptCommand::Write { node, assignments } => {
             let assignments = assignments.iter().map(|(name, value)| format!("{name}={value}"));
             let assignments: Vec<_> = assignments.collect();
             stage.write_all(
@@ -238,28 +247,28 @@ fn carry_out<A: Act>(stage: &mut Stage<A>, order: &Order) -> Result<(), Box<dyn 
                 &assignments.iter().map(String::as_str).collect::<Vec<_>>(),
             );
         }
-        Order::Read { node, name, mode } => {
+        ScriptCommand::Read { node, name, mode } => {
             let mode = A::Core::read_mode(mode).ok_or_else(|| format!("there is no read mode `{mode}`"))?;
             stage.read(node.0, mode, name);
         }
-        Order::Status | Order::State => show(stage, order),
+        ScriptCommand::Status | ScriptCommand::State => show(stage, order),
     }
     Ok(())
 }
 
-fn show<A: Act>(stage: &mut Stage<A>, order: &Order) {
+fn show<A: TestAdapter>(stage: &mut TestCluster<A>, order: &ScriptCommand) {
     for id in stage.ids() {
         let line = if stage.core(id).is_none() {
             "down".to_owned()
-        } else if matches!(order, Order::State) {
+        } else if matches!(order, ScriptCommand::State) {
             stage.state(id)
         } else {
             let status = stage.status(id);
             let [last, committed, applied] =
-                [status.last, status.committed, status.applied].map(|version| A::place(version));
-            let stance = A::stance(&status);
-            format!("{stance}; last {last}, committed {committed}, applied {applied}")
+                [status.last, status.committed, status.applied].map(|version| A::format_position(version));
+            let role = A::format_role(&status);
+            format!("{role}; last {last}, committed {committed}, applied {applied}")
         };
-        stage.tell(format!("{id}: {line}"));
+        stage.trace(format!("{id}: {line}"));
     }
 }

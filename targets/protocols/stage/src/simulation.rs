@@ -72,7 +72,7 @@ pub fn assert_clean(seeds: u64, responses_min: u64, run: impl Fn(u64) -> Outcome
         let outcome = run(seed);
         let (at_us, faults) = (outcome.at_us, &outcome.faults);
         assert_eq!(outcome.failure, None, "seed {seed} at {at_us} us: {faults:#?}");
-        responses += outcome.stats.answers;
+        responses += outcome.stats.responses;
     }
     assert!(
         responses > responses_min * cases(seeds),
@@ -90,7 +90,7 @@ pub fn assert_stable_without_faults(
     let outcome = run(1, &config);
     assert_eq!(outcome.failure, None);
     assert_eq!(outcome.stats.elections, 1);
-    assert!(outcome.stats.answers > responses_min, "{:?}", outcome.stats);
+    assert!(outcome.stats.responses > responses_min, "{:?}", outcome.stats);
 }
 
 /// Asserts that the seed, and nothing else, determines the trace and the faults.

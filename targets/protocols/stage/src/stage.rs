@@ -11,22 +11,22 @@ use splitbrain_consensus::{
     Status, Time, Version,
 };
 
-use crate::act::{Act, Event, refusal};
-use crate::network::{Envelope, Network, Which};
+use crate::act::{Event, TestAdapter, refusal};
+use crate::network::{Envelope, MessageFilter, Network};
 
 /// More deliveries than this in one call indicate a message loop.
 const DELIVERIES_MAX: usize = 10_000;
 /// The clock step when all nodes run together.
 const STEP_MS: u64 = 10;
 
-type Message<A> = <<A as Act>::Core as Protocol>::Message;
-type Record<A> = <<A as Act>::Core as Protocol>::Record;
-type Options<A> = <<A as Act>::Core as Protocol>::Options;
-type ReadMode<A> = <<A as Act>::Core as Protocol>::ReadMode;
+type Message<A> = <<A as TestAdapter>::Core as Protocol>::Message;
+type Record<A> = <<A as TestAdapter>::Core as Protocol>::Record;
+type Options<A> = <<A as TestAdapter>::Core as Protocol>::Options;
+type ReadMode<A> = <<A as TestAdapter>::Core as Protocol>::ReadMode;
 
 /// The response to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// The request returned this result.
     Result(String),
     /// The request was refused, or its outcome is unknown.
@@ -34,7 +34,7 @@ pub enum Answer {
 }
 
 /// A node: the state that survives a crash, and the running process, if any.
-struct Node<A: Act> {
+struct Node<A: TestAdapter> {
     now: Time,
     synced: Vec<Record<A>>,
     /// Unsynced writes: the log position, the records, and whether they replace the log.
@@ -43,7 +43,7 @@ struct Node<A: Act> {
     process: Option<Process<A>>,
 }
 
-struct Process<A: Act> {
+struct Process<A: TestAdapter> {
     core: A::Core,
     machine: A::Machine,
     /// Messages to send once the given log position is durable.
@@ -59,30 +59,30 @@ pub fn n(number: u16) -> NodeId {
 }
 
 /// A test cluster. Voters are numbered from `n1`, followed by the observers.
-pub struct Stage<A: Act> {
+pub struct TestCluster<A: TestAdapter> {
     options: Options<A>,
     voters: Vec<NodeId>,
     observers: Vec<NodeId>,
     nodes: BTreeMap<NodeId, Node<A>>,
     network: Network<Message<A>>,
     /// Whether records wait for [`sync`](Self::sync).
-    pub sync_by_hand: bool,
+    pub manual_sync: bool,
     /// Whether the trace includes messages.
     pub traces_messages: bool,
     requests: u64,
-    responses: BTreeMap<u64, Answer>,
+    responses: BTreeMap<u64, Response>,
     trace: Vec<String>,
     leaders: BTreeMap<u64, NodeId>,
     applied: BTreeMap<Version, Vec<u8>>,
 }
 
 /// The first word of the formatted message.
-fn kind<A: Act>(message: &Message<A>) -> String {
+fn kind<A: TestAdapter>(message: &Message<A>) -> String {
     let formatted = A::message(message).unwrap_or_else(|| format!("{message:?}"));
     formatted.split(' ').next().unwrap_or_default().to_owned()
 }
 
-impl<A: Act> Stage<A> {
+impl<A: TestAdapter> TestCluster<A> {
     /// Starts a cluster with empty disks.
     #[must_use]
     pub fn new(voters: u16, observers: u16, options: Options<A>) -> Self {
@@ -92,7 +92,7 @@ impl<A: Act> Stage<A> {
             observers: (voters + 1..=voters + observers).map(NodeId).collect(),
             nodes: BTreeMap::new(),
             network: Network::new(kind::<A>),
-            sync_by_hand: false,
+            manual_sync: false,
             traces_messages: true,
             requests: 0,
             responses: BTreeMap::new(),
@@ -201,7 +201,7 @@ impl<A: Act> Stage<A> {
 
     /// The response to a request, if there is one yet.
     #[must_use]
-    pub fn answer(&self, request: u64) -> Option<&Answer> {
+    pub fn answer(&self, request: u64) -> Option<&Response> {
         self.responses.get(&request)
     }
 
@@ -212,18 +212,18 @@ impl<A: Act> Stage<A> {
     #[must_use]
     pub fn result(&self, request: u64) -> &str {
         match self.responses.get(&request) {
-            Some(Answer::Result(result)) => result,
+            Some(Response::Result(result)) => result,
             other => panic!("request #{request} got {other:?}"),
         }
     }
 
     /// Appends a line to the trace.
-    pub fn tell(&mut self, line: String) {
+    pub fn trace(&mut self, line: String) {
         self.trace.push(line);
     }
 
     /// Takes the trace recorded since the last call.
-    pub fn take_story(&mut self) -> Vec<String> {
+    pub fn take_trace(&mut self) -> Vec<String> {
         std::mem::take(&mut self.trace)
     }
 
@@ -266,67 +266,67 @@ impl<A: Act> Stage<A> {
     }
 
     /// The messages in flight, oldest first.
-    pub fn on_their_way(&mut self) -> &mut VecDeque<Envelope<Message<A>>> {
+    pub fn in_flight(&mut self) -> &mut VecDeque<Envelope<Message<A>>> {
         &mut self.network.in_flight
     }
 
     /// Delivers all messages, including those sent in response.
     pub fn deliver_all(&mut self) {
-        self.deliver(&Which::default());
+        self.deliver(&MessageFilter::default());
     }
 
     /// Delivers matching messages, including those sent in response.
     ///
     /// # Panics
     /// If the nodes keep exchanging messages indefinitely.
-    pub fn deliver(&mut self, which: &Which) {
+    pub fn deliver(&mut self, which: &MessageFilter) {
         for _ in 0..which.count.unwrap_or(DELIVERIES_MAX) {
             let Some(envelope) = self.network.take(which) else {
                 return;
             };
-            self.hand_over(envelope);
+            self.deliver_envelope(envelope);
         }
         assert!(which.count.is_some(), "the nodes keep exchanging messages");
     }
 
     /// Delivers a message, unless the link is cut.
-    pub fn hand_over(&mut self, envelope: Envelope<Message<A>>) {
+    pub fn deliver_envelope(&mut self, envelope: Envelope<Message<A>>) {
         if self.core(envelope.to).is_none() {
-            return A::observe(self, envelope.to, Event::Misses(&envelope));
+            return A::observe(self, envelope.to, Event::Drops(&envelope));
         }
         let Envelope { from, to, message } = envelope;
         if !A::DROPS_WHEN_SENT && self.is_cut(from, to) {
             return;
         }
         if let Some(formatted) = A::message(&message).filter(|_| self.traces_messages) {
-            self.tell(format!("{from} to {to}: {formatted}"));
+            self.trace(format!("{from} to {to}: {formatted}"));
         }
         self.input(to, |core| core.receive(from, message));
     }
 
     /// Delivers the messages that are in flight now, but not the responses to them.
-    pub fn step(&mut self, which: &Which) {
+    pub fn step(&mut self, which: &MessageFilter) {
         for envelope in self.network.take_all(which) {
-            self.hand_over(envelope);
+            self.deliver_envelope(envelope);
         }
     }
 
     /// Drops messages.
-    pub fn lose(&mut self, which: &Which) {
+    pub fn lose(&mut self, which: &MessageFilter) {
         for envelope in self.network.take_all(which) {
-            A::observe(self, envelope.to, Event::Misses(&envelope));
+            A::observe(self, envelope.to, Event::Drops(&envelope));
         }
     }
 
     /// Reverses the order of these messages, and moves them behind the others.
-    pub fn reverse(&mut self, which: &Which) {
+    pub fn reverse(&mut self, which: &MessageFilter) {
         let selected = self.network.take_all(which);
         assert!(!selected.is_empty(), "there is no such message to reorder");
         self.network.in_flight.extend(selected.into_iter().rev());
     }
 
     /// Holds back these messages, including later ones, until [`release`](Self::release).
-    pub fn hold(&mut self, which: Which) {
+    pub fn hold(&mut self, which: MessageFilter) {
         self.network.hold(which);
     }
 
@@ -352,7 +352,7 @@ impl<A: Act> Stage<A> {
     }
 
     /// Queues a duplicate of each matching message, behind all others.
-    pub fn duplicate(&mut self, which: &Which) {
+    pub fn duplicate(&mut self, which: &MessageFilter) {
         self.network.duplicate(which);
     }
 
@@ -487,11 +487,11 @@ impl<A: Act> Stage<A> {
             if ready.is_empty() {
                 return A::observe(self, id, Event::Settled);
             }
-            self.carry_out(id, ready);
+            self.execute(id, ready);
         }
     }
 
-    fn carry_out(&mut self, id: NodeId, ready: Ready<Message<A>, Record<A>>) {
+    fn execute(&mut self, id: NodeId, ready: Ready<Message<A>, Record<A>>) {
         self.send(id, ready.messages);
         let wrote = ready.replace_log || !ready.records.is_empty();
         if wrote {
@@ -509,7 +509,7 @@ impl<A: Act> Stage<A> {
         for effect in ready.effects {
             self.handle_effect(id, effect);
         }
-        if wrote && !self.sync_by_hand {
+        if wrote && !self.manual_sync {
             self.sync(id);
         }
     }
@@ -524,8 +524,8 @@ impl<A: Act> Stage<A> {
                     .machine
                     .restore(&snapshot)
                     .expect("a snapshot of this service");
-                let (place, held) = (A::place(version), crate::text(&snapshot));
-                self.tell(format!("  {id} restores the snapshot of {place} \"{held}\""));
+                let (place, held) = (A::format_position(version), crate::text(&snapshot));
+                self.trace(format!("  {id} restores the snapshot of {place} \"{held}\""));
             }
             Effect::Apply {
                 version,
@@ -540,18 +540,18 @@ impl<A: Act> Stage<A> {
                 self.record_applied(id, version, &command);
                 let (origin, result) = (origin.filter(|_| taken.is_none()), A::result(&result));
                 if let Some(request) = origin {
-                    self.record_response(id, request, Answer::Result(result));
+                    self.record_response(id, request, Response::Result(result));
                 }
             }
             Effect::Read { id: request, query } => {
                 let result = process.machine.query(&query);
                 if request.node == id && !A::Core::TAKES_RESULTS {
-                    self.record_response(id, request, Answer::Result(A::result(&result)));
+                    self.record_response(id, request, Response::Result(A::result(&result)));
                 } else {
                     process.core.read_result(request, result);
                 }
             }
-            Effect::Answer {
+            Effect::Respond {
                 id: request,
                 result,
                 served_by,
@@ -561,22 +561,25 @@ impl<A: Act> Stage<A> {
                 if served_by != id {
                     result += &format!(", says {served_by}");
                 }
-                self.record_response(id, request, Answer::Result(result));
+                self.record_response(id, request, Response::Result(result));
             }
             Effect::Refuse { id: request, refusal } => {
-                self.record_response(id, request, Answer::Refused(refusal));
+                self.record_response(id, request, Response::Refused(refusal));
             }
             Effect::TakeSnapshot { version } => {
                 let snapshot = process.machine.snapshot();
                 process.core.snapshot_taken(version, snapshot);
-                self.tell(format!("  {id} takes a snapshot of {}", A::place(version)));
+                self.trace(format!(
+                    "  {id} takes a snapshot of {}",
+                    A::format_position(version)
+                ));
             }
         }
     }
 
     fn record_applied(&mut self, id: NodeId, version: Version, command: &[u8]) {
-        let place = A::place(version);
-        self.tell(format!("  {id} applies {place} {}", A::applied(command)));
+        let place = A::format_position(version);
+        self.trace(format!("  {id} applies {place} {}", A::applied(command)));
         let first = self.applied.entry(version).or_insert_with(|| command.to_vec());
         assert!(
             *first == command || self.options.has_mutant(),
@@ -584,7 +587,7 @@ impl<A: Act> Stage<A> {
         );
     }
 
-    fn record_response(&mut self, id: NodeId, request: RequestId, answer: Answer) {
+    fn record_response(&mut self, id: NodeId, request: RequestId, answer: Response) {
         assert_eq!(request.node, id, "answers are for clients of this node");
         let seq = request.seq;
         assert!(
@@ -592,12 +595,12 @@ impl<A: Act> Stage<A> {
             "#{seq} predates a restart"
         );
         // A write with an unknown outcome may still take effect after its client has gone.
-        if !A::IS_STRICT && self.responses.get(&seq) == Some(&Answer::Refused(Refusal::Unknown)) {
+        if !A::IS_STRICT && self.responses.get(&seq) == Some(&Response::Refused(Refusal::Unknown)) {
             return;
         }
-        self.tell(match &answer {
-            Answer::Result(result) => format!("  {id} answers #{seq} {result}"),
-            Answer::Refused(why) => format!("  {id} refuses #{seq}: {}", refusal(*why)),
+        self.trace(match &answer {
+            Response::Result(result) => format!("  {id} answers #{seq} {result}"),
+            Response::Refused(why) => format!("  {id} refuses #{seq}: {}", refusal(*why)),
         });
         let earlier = self.responses.insert(seq, answer);
         assert_eq!(earlier, None, "request #{seq} was answered twice");
@@ -617,9 +620,9 @@ impl<A: Act> Stage<A> {
                 after.term
             );
         }
-        let stance = |status: &Status| (status.role, status.term, status.leader);
-        if stance(&before) != stance(&after) {
-            self.tell(format!("  {id} is {}", A::stance(&after)));
+        let role_of = |status: &Status| (status.role, status.term, status.leader);
+        if role_of(&before) != role_of(&after) {
+            self.trace(format!("  {id} is {}", A::format_role(&after)));
         }
         A::observe(self, id, Event::Stepped(before));
     }
@@ -671,7 +674,7 @@ impl<A: Act> Stage<A> {
     }
 
     /// Submits a query. Returns the request's number.
-    pub fn ask(&mut self, id: NodeId, mode: ReadMode<A>, query: Vec<u8>) -> u64 {
+    pub fn query(&mut self, id: NodeId, mode: ReadMode<A>, query: Vec<u8>) -> u64 {
         let request = self.request(id);
         self.input(id, |core| core.read(request, mode, query));
         request.seq
@@ -679,6 +682,6 @@ impl<A: Act> Stage<A> {
 
     /// Submits a read of `name`. Returns the request's number.
     pub fn read(&mut self, id: NodeId, mode: ReadMode<A>, name: &str) -> u64 {
-        self.ask(id, mode, A::query(name))
+        self.query(id, mode, A::query(name))
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! The released `Mutant` and `Options` cannot grow, so a node selects these when it starts.
 
-use splitbrain_consensus::{Planted, Setup, Time, UnknownMutant, describe_mutants};
+use splitbrain_consensus::{MutantDescription, Setup, Time, UnknownMutant, describe_mutants};
 
 use crate::message::Record;
 use crate::{Options, Zab};
@@ -29,38 +29,38 @@ pub(crate) enum BenchmarkMutant {
     InterruptedSnapKept,
 }
 
-const MUTANTS: &[Planted<BenchmarkMutant>] = &[
-    Planted {
+const MUTANTS: &[MutantDescription<BenchmarkMutant>] = &[
+    MutantDescription {
         mutant: BenchmarkMutant::DiffNotForwarded,
         name: "diff-not-forwarded",
         breaks: "a Diff contains every transaction that the learner lacks (DSN paper, phase 2)",
         anomaly: "divergent replicas, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::ZxidAdvancedBeforeDiff,
         name: "zxid-advanced-before-diff",
         breaks: "a learner reports the last zxid of its own history (DSN paper, phase 1)",
         anomaly: "divergent replicas, lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::LaterEpochLockedOut,
         name: "later-epoch-locked-out",
         breaks: "a new epoch is later than any that its followers have accepted (DSN paper, phase 1)",
         anomaly: "a server that never rejoins",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::SnapBeforeEpoch,
         name: "snap-before-epoch",
         breaks: "the current epoch and the history are persisted atomically (DSN paper, phase 2)",
         anomaly: "a server that never starts again",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::CommitBeforeUpToDate,
         name: "commit-before-up-to-date",
         breaks: "a leader continues to commit while a learner synchronizes (DSN paper, phase 3)",
         anomaly: "a server that crashes when it rejoins",
     },
-    Planted {
+    MutantDescription {
         mutant: BenchmarkMutant::InterruptedSnapKept,
         name: "interrupted-snap-kept",
         breaks: "a learner reports only a history that is on stable storage (DSN paper, phase 1)",

@@ -63,7 +63,7 @@ pub struct Frame {
 pub(crate) struct Channel {
     connection: Connection,
     by_leader: bool,
-    repeat_after_us: u64,
+    retransmit_timeout_us: u64,
     /// Unacknowledged packets. The first has sequence number `acked + 1`.
     outgoing: VecDeque<Packet>,
     acked: u64,
@@ -81,11 +81,11 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    pub(crate) fn new(connection: Connection, by_leader: bool, repeat_after_us: u64) -> Self {
+    pub(crate) fn new(connection: Connection, by_leader: bool, retransmit_timeout_us: u64) -> Self {
         Self {
             connection,
             by_leader,
-            repeat_after_us,
+            retransmit_timeout_us,
             outgoing: VecDeque::new(),
             acked: 0,
             in_flight: 0,
@@ -151,7 +151,7 @@ impl Channel {
         }
         if !ready.is_empty() {
             if self.unacknowledged == 0 {
-                self.acknowledge_at = now.plus_micros(self.repeat_after_us / 4);
+                self.acknowledge_at = now.plus_micros(self.retransmit_timeout_us / 4);
             }
             self.unacknowledged += ready.len() as u64;
         }
@@ -170,7 +170,7 @@ impl Channel {
         self.acked += newly_acked as u64;
         self.in_flight -= newly_acked;
         self.backoff = 0;
-        self.retransmit_at = now.plus_micros(self.repeat_after_us);
+        self.retransmit_at = now.plus_micros(self.retransmit_timeout_us);
     }
 
     /// The frames to send now.
@@ -185,7 +185,7 @@ impl Channel {
             } else {
                 0
             };
-            self.retransmit_at = now.plus_micros(self.repeat_after_us << self.backoff);
+            self.retransmit_at = now.plus_micros(self.retransmit_timeout_us << self.backoff);
         }
         let mut next = from;
         while next < window {

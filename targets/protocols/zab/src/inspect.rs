@@ -1,17 +1,17 @@
 //! Exposes a ZAB server's state to the simulator's invariants.
 
 use splitbrain_consensus::sim::invariants::digest;
-use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Version, Words};
+use splitbrain_consensus::{EntryView, Inspect, NodeId, Promise, Terminology, Version};
 
 use crate::Zab;
 use crate::message::Zxid;
 use crate::state::State;
 
 impl Inspect for Zab {
-    const WORDS: Words = Words {
+    const TERMINOLOGY: Terminology = Terminology {
         term: "epoch",
         entry: "transaction",
-        place: |version| format!("zxid {}", Zxid(version.0)),
+        format_position: |version| format!("zxid {}", Zxid(version.0)),
         elected: "established",
         one_leader: "one-established-leader",
         log_matching: "equal-histories",

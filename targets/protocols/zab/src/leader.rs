@@ -124,13 +124,13 @@ impl Zab {
             leader: Some(self.next_endpoint_id()),
             ..opening
         };
-        let (now, repeat_after_us) = (self.now, self.options.repeat_after_us);
+        let (now, retransmit_timeout_us) = (self.now, self.options.retransmit_timeout_us);
         let gets_proposals = self.members.contains(&from) || self.is(Mutant::ObserversCounted);
         let Some(leading) = self.leading() else { return };
         leading.learners.insert(
             from,
             LearnerHandler {
-                channel: Channel::new(connection, true, repeat_after_us),
+                channel: Channel::new(connection, true, retransmit_timeout_us),
                 last_contact: now,
                 stage: HandlerStage::Connected,
                 gets_proposals,

@@ -49,7 +49,7 @@ pub(crate) struct IncomingHistory {
 
 impl Learner {
     pub(crate) fn new(zab: &Zab, leader: NodeId, connection: Connection) -> Self {
-        let mut channel = Channel::new(connection, false, zab.options.repeat_after_us);
+        let mut channel = Channel::new(connection, false, zab.options.retransmit_timeout_us);
         let accepted_epoch = zab.accepted_epoch;
         channel.send(match zab.is_observer() {
             true => Packet::ObserverInfo { accepted_epoch },

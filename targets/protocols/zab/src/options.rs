@@ -25,7 +25,7 @@ pub struct Options {
     /// to four times this value.
     pub notification_us: u64,
     /// The retransmission timeout for unacknowledged packets.
-    pub repeat_after_us: u64,
+    pub retransmit_timeout_us: u64,
     /// Take a snapshot when this many transactions have been applied since the last one.
     pub snapshot_threshold_txns: u64,
     /// The number of transactions before a snapshot that are retained for lagging learners.
@@ -49,7 +49,7 @@ impl Default for Options {
             learner_limit_ticks: 3,
             election_wait_us: 200_000,
             notification_us: 100_000,
-            repeat_after_us: 80_000,
+            retransmit_timeout_us: 80_000,
             // Low enough that a server that is partitioned for a second is likely to need a snapshot.
             snapshot_threshold_txns: 2_500,
             snapshot_trailing_txns: 500,
@@ -88,7 +88,7 @@ impl Options {
             Setting::integer("learner-limit", &mut self.learner_limit_ticks, 1..=1_000_000),
             Setting::millis_from("election-wait-ms", &mut self.election_wait_us, 0),
             Setting::millis("notification-ms", &mut self.notification_us),
-            Setting::millis("repeat-after-ms", &mut self.repeat_after_us),
+            Setting::millis("repeat-after-ms", &mut self.retransmit_timeout_us),
             Setting::count("snapshot-threshold-txns", &mut self.snapshot_threshold_txns),
             Setting::integer(
                 "snapshot-trailing-txns",

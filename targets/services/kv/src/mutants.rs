@@ -1,6 +1,6 @@
 //! Mutants of the store, each with a bug that is specific to this kind of service.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -18,32 +18,32 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::WatchSkipsRevision,
         name: "watch-skips-revision",
         breaks: "a watch delivers every revision from its start revision onward",
         anomaly: "missed change",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LeaseKeepsKey,
         name: "lease-keeps-key",
         breaks: "an expiring lease deletes only its current keys, not keys that it once had",
         anomaly: "two holders at once",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CompareOlder,
         name: "compare-older",
         breaks: "a transaction compares and updates the same state atomically",
         anomaly: "lost increment",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::EqualPutWithoutRevision,
         name: "equal-put-without-revision",
         breaks: "every put has its own revision",
         anomaly: "duplicate id",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::RangeMissesLast,
         name: "range-misses-last",
         breaks: "a range returns every key before its end",

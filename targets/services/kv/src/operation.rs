@@ -219,16 +219,16 @@ impl Condition {
 
 /// The response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     /// The revision of the store when it was done.
     pub revision: u64,
     /// The result.
-    pub told: Result<Told, Refused>,
+    pub output: Result<Output, Refused>,
 }
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Told {
+pub enum Output {
     /// The result of a range.
     Range(Found),
     /// The result of a put: the previous value, if it was requested.
@@ -245,7 +245,7 @@ pub enum Told {
         /// Whether all that it compares held.
         succeeded: bool,
         /// The result of each operation.
-        told: Vec<Told>,
+        output: Vec<Output>,
     },
     /// A lease was granted.
     Granted {
@@ -338,4 +338,4 @@ macro_rules! travels {
     )*};
 }
 
-travels!(Command, Query, Answer);
+travels!(Command, Query, Response);

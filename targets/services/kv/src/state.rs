@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_consensus::{StateMachine, Version};
 
 use crate::mutants::Mutant;
-use crate::operation::{Answer, Bytes, Command, Op, Put, Query, Refused, Told};
+use crate::operation::{Bytes, Command, Op, Output, Put, Query, Refused, Response};
 use crate::store::{Change, Store};
 use crate::txn::{Decided, check_keys, deletes};
 
@@ -48,7 +48,7 @@ impl Kv {
     }
 
     /// Executes a command, as [`StateMachine::apply`] does for an encoded one.
-    pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
+    pub fn execute(&mut self, version: Version, command: &Command) -> Response {
         let output = match command {
             Command::Do(op) => self.write(op),
             Command::Grant { id, ttl_s } => self.grant(version, *id, *ttl_s),
@@ -58,50 +58,47 @@ impl Kv {
                     lease.renewed = version;
                     lease.ttl_s
                 });
-                Ok(Told::Renewed { id: *id, ttl_s })
+                Ok(Output::Renewed { id: *id, ttl_s })
             }
             Command::Revoke(id) => self.revoke(*id),
             Command::End { id, renewed } => match self.leases.get(id) {
                 Some(lease) if lease.renewed == *renewed => self.revoke(*id),
-                _ => Ok(Told::Done),
+                _ => Ok(Output::Done),
             },
-            Command::Compact(until) => self.store.compact(*until).map(|()| Told::Done),
+            Command::Compact(until) => self.store.compact(*until).map(|()| Output::Done),
         };
         self.respond(output)
     }
 
     /// Executes a query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
-    pub fn look(&self, query: &Query) -> Answer {
+    pub fn query_decoded(&self, query: &Query) -> Response {
         let output = match query {
             Query::Do(op) => self.read(op),
-            Query::Changes { from: 0, .. } => Ok(Told::Changes {
+            Query::Changes { from: 0, .. } => Ok(Output::Changes {
                 changes: Vec::new(),
                 next: self.store.revision() + 1,
             }),
             Query::Changes { key, end, from } => {
                 let changes = self.store.changes((key, end), *from, CHANGES_MAX);
-                changes.map(|(changes, next)| Told::Changes {
+                changes.map(|(changes, next)| Output::Changes {
                     changes: self.seen_by_watch(changes),
                     next,
                 })
             }
-            Query::Leases => Ok(Told::Leases(self.leases.keys().copied().collect())),
+            Query::Leases => Ok(Output::Leases(self.leases.keys().copied().collect())),
         };
         self.respond(output)
     }
 
-    fn respond(&self, output: Result<Told, Refused>) -> Answer {
+    fn respond(&self, output: Result<Output, Refused>) -> Response {
         let revision = self.store.revision();
-        Answer {
-            revision,
-            told: output,
-        }
+        Response { revision, output }
     }
 
-    fn read(&self, op: &Op) -> Result<Told, Refused> {
+    fn read(&self, op: &Op) -> Result<Output, Refused> {
         let mut output = Decided::by(&self.store, op, 0).read(&self.store)?;
-        if let (Some(Mutant::RangeMissesLast), Op::Range(range), Told::Range(found)) =
+        if let (Some(Mutant::RangeMissesLast), Op::Range(range), Output::Range(found)) =
             (self.mutant, op, &mut output)
             && !range.end.is_empty()
         {
@@ -110,12 +107,12 @@ impl Kv {
         Ok(output)
     }
 
-    fn write(&mut self, op: &Op) -> Result<Told, Refused> {
+    fn write(&mut self, op: &Op) -> Result<Output, Refused> {
         check_keys(op)?;
         if let (Some(Mutant::EqualPutWithoutRevision), Op::Put(Put { key, value, .. })) = (self.mutant, op)
             && self.store.get(key).is_some_and(|held| held.value == *value)
         {
-            return Ok(Told::Put(None));
+            return Ok(Output::Put(None));
         }
         let compared_at = match self.mutant {
             Some(Mutant::CompareOlder) => self.store.revision() - 1,
@@ -140,7 +137,7 @@ impl Kv {
 
     /// If no id is requested, the command's version is used. No other lease has that id, unless a client requested it
     /// explicitly.
-    fn grant(&mut self, version: Version, id: u64, ttl_s: u64) -> Result<Told, Refused> {
+    fn grant(&mut self, version: Version, id: u64, ttl_s: u64) -> Result<Output, Refused> {
         let id = match id {
             0 => version.0,
             id => id,
@@ -154,13 +151,13 @@ impl Kv {
             keys: BTreeSet::new(),
         };
         self.leases.insert(id, lease);
-        Ok(Told::Granted { id, ttl_s })
+        Ok(Output::Granted { id, ttl_s })
     }
 
     /// All keys of a lease are deleted at one revision.
-    fn revoke(&mut self, id: u64) -> Result<Told, Refused> {
+    fn revoke(&mut self, id: u64) -> Result<Output, Refused> {
         let lease = self.leases.remove(&id).ok_or(Refused::NoLease(id))?;
-        self.write(&deletes(lease.keys)).map(|_| Told::Done)
+        self.write(&deletes(lease.keys)).map(|_| Output::Done)
     }
 
     /// The changes that are reported to a watch.
@@ -187,7 +184,7 @@ impl StateMachine for Kv {
 
     fn query(&self, query: &[u8]) -> Vec<u8> {
         match Query::decode(query) {
-            Some(query) => self.look(&query),
+            Some(query) => self.query_decoded(&query),
             None => self.respond(Err(Refused::Malformed)),
         }
         .encode()

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::operation::{Bytes, Compare, Delete, Field, Op, Put, Range, Refused, Told, Txn};
+use crate::operation::{Bytes, Compare, Delete, Field, Op, Output, Put, Range, Refused, Txn};
 use crate::store::{KeyValue, Store, Writing, is_within};
 
 /// An operation whose conditions are decided.
@@ -42,13 +42,13 @@ impl<'a> Decided<'a> {
     }
 
     /// Executes a read-only operation.
-    pub(crate) fn read(&self, store: &Store) -> Result<Told, Refused> {
+    pub(crate) fn read(&self, store: &Store) -> Result<Output, Refused> {
         match self {
-            Self::Range(range) => store.range(range).map(Told::Range),
+            Self::Range(range) => store.range(range).map(Output::Range),
             Self::Put(_) | Self::Delete(_) => Err(Refused::NotARead),
-            Self::Txn(succeeded, ops) => Ok(Told::Txn {
+            Self::Txn(succeeded, ops) => Ok(Output::Txn {
                 succeeded: *succeeded,
-                told: ops.iter().map(|op| op.read(store)).collect::<Result<_, _>>()?,
+                output: ops.iter().map(|op| op.read(store)).collect::<Result<_, _>>()?,
             }),
         }
     }
@@ -58,29 +58,29 @@ impl<'a> Decided<'a> {
         &self,
         writing: &mut Writing<'_>,
         changed: &mut impl FnMut(&[u8], Option<&KeyValue>, u64),
-    ) -> Told {
+    ) -> Output {
         match self {
             // It was checked, and no revision is compacted meanwhile.
-            Self::Range(range) => Told::Range(writing.store.range(range).unwrap_or_default()),
+            Self::Range(range) => Output::Range(writing.store.range(range).unwrap_or_default()),
             Self::Put(put) => {
                 let before = writing.put(put.key.clone(), put.value.clone(), put.lease);
                 changed(&put.key, before.as_ref(), put.lease);
                 let before = before.filter(|_| put.prev_kv);
-                Told::Put(before.map(|held| (put.key.clone(), held)))
+                Output::Put(before.map(|held| (put.key.clone(), held)))
             }
             Self::Delete(delete) => {
                 let gone = writing.delete(&delete.key, &delete.end);
                 for (key, held) in &gone {
                     changed(key, Some(held), 0);
                 }
-                Told::Delete {
+                Output::Delete {
                     deleted: gone.len() as u64,
                     previous: if delete.prev_kv { gone } else { Vec::new() },
                 }
             }
-            Self::Txn(succeeded, ops) => Told::Txn {
+            Self::Txn(succeeded, ops) => Output::Txn {
                 succeeded: *succeeded,
-                told: ops.iter().map(|op| op.write(writing, changed)).collect(),
+                output: ops.iter().map(|op| op.write(writing, changed)).collect(),
             },
         }
     }

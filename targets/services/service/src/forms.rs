@@ -334,7 +334,7 @@ fn or(content: Content, nothing: Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Answer, Command, Query, Registers};
+    use crate::{Command, Query, Registers, Response};
     use splitbrain_consensus::Version;
 
     /// The state machine's responses to these requests, executed in order.
@@ -346,7 +346,7 @@ mod tests {
                 true => state.answer(Query::Steps(steps)),
                 false => state.execute(version, Command::Steps(steps)),
             };
-            let Answer::Steps(results) = answer else {
+            let Response::Steps(results) = answer else {
                 panic!("{request} brought {answer:?}");
             };
             Value::Object(form.answer(results))

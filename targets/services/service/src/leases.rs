@@ -53,7 +53,7 @@ mod tests {
 
     use super::*;
     use crate::objects::{Content, Kind};
-    use crate::{Answer, Command, Registers};
+    use crate::{Command, Registers, Response};
 
     #[test]
     fn a_lock_is_reassigned_only_after_its_lease_expires() {
@@ -71,7 +71,7 @@ mod tests {
             }];
             leases.complete(&mut steps, |lock| state.holder(lock), Time(now_ms * 1000));
             match state.execute(Version(version), Command::Steps(steps)) {
-                Answer::Steps(results) => results == [Content::Number(version as i64)],
+                Response::Steps(results) => results == [Content::Number(version as i64)],
                 _ => false,
             }
         };

@@ -3,7 +3,7 @@
 
 use std::str::FromStr;
 
-use splitbrain_consensus::{Planted, UnknownMutant, Version};
+use splitbrain_consensus::{MutantDescription, UnknownMutant, Version};
 
 use crate::objects::{Content, Kind, Object, Objects, Refused, Step};
 
@@ -25,7 +25,7 @@ pub enum Mutant {
     /// The receiver of a transfer gets his money with the next command.
     TransferInHalves,
     /// A lock's tokens restart whenever it was free.
-    TokensBeginAnew,
+    TokensRestart,
     /// Every acquire succeeds.
     LockForAll,
     /// A watch skips the first change that it should report.
@@ -35,68 +35,68 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::SetByHash,
         name: "set-by-hash",
         breaks: "set elements are compared by value, not by hash",
         anomaly: "lost element",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::CounterDropsEqual,
         name: "counter-drops-equal",
         breaks: "a retried request is recognized by its id, not by its contents",
         anomaly: "lost increment",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::OffsetAfterMessage,
         name: "offset-after-message",
         breaks: "a producer receives the offset of its own message, not the next one",
         anomaly: "inconsistent offsets",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::DequeueRemovesAnother,
         name: "dequeue-removes-another",
         breaks: "a dequeue returns the element that it removes",
         anomaly: "element dequeued twice",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::TxnMissesLast,
         name: "txn-misses-last",
         breaks: "a transaction that writes reads the newest state",
         anomaly: "G-single, G2-item",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::GreatestWriteWins,
         name: "greatest-write-wins",
         breaks: "the later of two writes wins, not the one with the greater value",
         anomaly: "lost write",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::TransferInHalves,
         name: "transfer-in-halves",
         breaks: "both sides of a transfer change together",
         anomaly: "wrong total",
     },
-    Planted {
-        mutant: Mutant::TokensBeginAnew,
+    MutantDescription {
+        mutant: Mutant::TokensRestart,
         name: "tokens-begin-anew",
         breaks: "each lock holder gets a greater token than all previous holders (Kleppmann 2016)",
         anomaly: "lost update under the lock",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::LockForAll,
         name: "lock-for-all",
         breaks: "a lock is not granted again until it is released or its lease expires",
         anomaly: "two holders at once",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::WatchBeginsLate,
         name: "watch-begins-late",
         breaks: "a watch delivers every change from the requested revision onward",
         anomaly: "missed change",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::IdsInTenBits,
         name: "ids-in-ten-bits",
         breaks: "no id is issued twice",
@@ -110,7 +110,7 @@ const TEN_BITS: i64 = 1 << 10;
 impl Mutant {
     /// Its description.
     #[must_use]
-    pub const fn info(self) -> &'static Planted<Self> {
+    pub const fn info(self) -> &'static MutantDescription<Self> {
         &MUTANTS[self as usize]
     }
 
@@ -188,7 +188,7 @@ impl Mutant {
                     .execute(version, &steps)
                     .map(|_| vec![Content::Nothing; 2])
             }
-            (Self::TokensBeginAnew, [Step::Acquire { lock, .. }]) => {
+            (Self::TokensRestart, [Step::Acquire { lock, .. }]) => {
                 let token = match objects.get(lock) {
                     Some(Content::Held(held, _)) => held + 1,
                     _ => 1,
@@ -255,7 +255,7 @@ impl FromStr for Mutant {
     type Err = UnknownMutant;
 
     fn from_str(name: &str) -> Result<Self, UnknownMutant> {
-        Planted::named(MUTANTS, name)
+        MutantDescription::named(MUTANTS, name)
     }
 }
 
@@ -265,7 +265,7 @@ mod tests {
 
     use super::*;
     use crate::forms::{Asked, asked};
-    use crate::{Answer, Command, Query, Registers};
+    use crate::{Command, Query, Registers, Response};
 
     #[test]
     fn every_mutant_is_listed_in_order_and_found_by_name() {
@@ -286,8 +286,8 @@ mod tests {
                 false => state.execute(version, Command::Steps(steps)),
             };
             match answer {
-                Answer::Steps(results) => Value::Object(form.answer(results)),
-                Answer::Refused(_) => Value::Null,
+                Response::Steps(results) => Value::Object(form.answer(results)),
+                Response::Refused(_) => Value::Null,
                 other => panic!("{request} brought {other:?}"),
             }
         });

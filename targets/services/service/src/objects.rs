@@ -130,7 +130,7 @@ impl FromIterator<(Object, Content)> for Objects {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refused {
     /// An object is not what the step takes it for, such as a list that is to be added to.
-    Misfit,
+    TypeMismatch,
     /// The lock is held by this token.
     Held(i64),
     /// The token does not hold the lock, or no more.
@@ -203,9 +203,9 @@ impl Objects {
                     let end = changes.len().min(from + READ_FROM_MAX);
                     Ok(Content::Changes(changes[from..end].to_vec()))
                 }
-                Some(_) => Err(Refused::Misfit),
+                Some(_) => Err(Refused::TypeMismatch),
             },
-            _ => Err(Refused::Misfit),
+            _ => Err(Refused::TypeMismatch),
         }
     }
 
@@ -220,7 +220,7 @@ impl Objects {
             Step::Append(object, value) => {
                 let new = || Content::List(Vec::new());
                 let Content::List(list) = self.0.entry(object.clone()).or_insert_with(new) else {
-                    return Err(Refused::Misfit);
+                    return Err(Refused::TypeMismatch);
                 };
                 list.push(*value);
                 undo.push(Undo::Shorten(object.clone()));
@@ -230,7 +230,7 @@ impl Objects {
                 let first = match self.0.get_mut(object) {
                     None => return Ok(Content::Nothing),
                     Some(Content::List(list)) => list.remove(0),
-                    Some(_) => return Err(Refused::Misfit),
+                    Some(_) => return Err(Refused::TypeMismatch),
                 };
                 undo.push(Undo::PutBack(object.clone(), first));
                 self.drop_if_empty(object);
@@ -242,7 +242,7 @@ impl Objects {
                 lease_ms,
                 ended,
             } => {
-                let token = i64::try_from(version.0).map_err(|_| Refused::Misfit)?;
+                let token = i64::try_from(version.0).map_err(|_| Refused::TypeMismatch)?;
                 match self.0.get(lock) {
                     Some(Content::Held(holder, _)) if *ended != Some(*holder) => Err(Refused::Held(*holder)),
                     _ => {
@@ -263,13 +263,13 @@ impl Objects {
             Step::Put(all, key, value) => {
                 let new = || Content::Changes(Vec::new());
                 let Content::Changes(changes) = self.0.entry(all.clone()).or_insert_with(new) else {
-                    return Err(Refused::Misfit);
+                    return Err(Refused::TypeMismatch);
                 };
                 changes.push((version.0, *key, *value));
                 undo.push(Undo::Shorten(all.clone()));
                 i64::try_from(version.0)
                     .map(Content::Number)
-                    .map_err(|_| Refused::Misfit)
+                    .map_err(|_| Refused::TypeMismatch)
             }
         }
     }
@@ -279,7 +279,7 @@ impl Objects {
         let sum = match before {
             None => more,
             Some(Content::Number(number)) => number.wrapping_add(more),
-            Some(_) => return Err(Refused::Misfit),
+            Some(_) => return Err(Refused::TypeMismatch),
         };
         self.0.insert(object.clone(), Content::Number(sum));
         undo.push(Undo::Restore(object.clone(), before));

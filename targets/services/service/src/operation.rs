@@ -43,7 +43,7 @@ pub enum Query {
 
 /// A replica's response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum Response {
     /// The register as it is: `None` at version 0 where it was never written.
     Value {
         /// Its value.
@@ -118,7 +118,7 @@ impl Query {
     }
 }
 
-impl Answer {
+impl Response {
     /// The encoding that goes back through the protocol.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -165,14 +165,14 @@ mod tests {
         fn responses_survive_the_round_trip(value: Option<i64>, found: i64, version: u64) {
             let version = Version(version);
             for answer in [
-                Answer::Value { value, version },
-                Answer::Written { version },
-                Answer::Swapped { version },
-                Answer::Mismatch { found, version },
-                Answer::Missing,
-                Answer::Malformed,
+                Response::Value { value, version },
+                Response::Written { version },
+                Response::Swapped { version },
+                Response::Mismatch { found, version },
+                Response::Missing,
+                Response::Malformed,
             ] {
-                prop_assert_eq!(Answer::decode(&answer.encode()), Ok(answer));
+                prop_assert_eq!(Response::decode(&answer.encode()), Ok(answer));
             }
         }
 

@@ -7,7 +7,7 @@ use splitbrain_consensus::{StateMachine, Version};
 
 use crate::mutants::Mutant;
 use crate::objects::{Content, Object, Objects, Refused, Step};
-use crate::operation::{Answer, Command, Query, decode};
+use crate::operation::{Command, Query, Response, decode};
 
 /// Independent integer registers, and other objects beside them. Two replicas that applied the same commands at the same versions are equal,
 /// byte for byte in their snapshots: the map is ordered for that.
@@ -73,19 +73,19 @@ impl Registers {
     }
 
     /// Applies a decoded command: what [`StateMachine::apply`] does to an encoded one.
-    pub fn execute(&mut self, version: Version, command: Command) -> Answer {
+    pub fn execute(&mut self, version: Version, command: Command) -> Response {
         match command {
             Command::Write { key, value } => {
                 self.store(key, Cell { value, version });
-                Answer::Written { version }
+                Response::Written { version }
             }
             Command::Cas { key, from, to } => match self.cells.get(&key) {
-                None => Answer::Missing,
+                None => Response::Missing,
                 Some(cell) if cell.value == from => {
                     self.store(key, Cell { value: to, version });
-                    Answer::Swapped { version }
+                    Response::Swapped { version }
                 }
-                Some(cell) => Answer::Mismatch {
+                Some(cell) => Response::Mismatch {
                     found: cell.value,
                     version: cell.version,
                 },
@@ -97,9 +97,9 @@ impl Registers {
                         let bytes = Command::Steps(steps).encode();
                         let words = bytes.iter().map(|byte| u64::from(*byte));
                         self.note([version.0].into_iter().chain(words), before.unwrap_or_default());
-                        Answer::Steps(results)
+                        Response::Steps(results)
                     }
-                    Err(refused) => Answer::Refused(refused),
+                    Err(refused) => Response::Refused(refused),
                 }
             }
         }
@@ -132,7 +132,7 @@ impl Registers {
 
     /// Executes a decoded query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
-    pub fn answer(&self, query: Query) -> Answer {
+    pub fn answer(&self, query: Query) -> Response {
         let key = match query {
             Query::Read { key } => key,
             Query::Steps(steps) => {
@@ -140,15 +140,15 @@ impl Registers {
                     None => self.objects.answer(&steps),
                     Some(mutant) => mutant.answer(&self.objects, &steps),
                 };
-                return results.map_or_else(Answer::Refused, Answer::Steps);
+                return results.map_or_else(Response::Refused, Response::Steps);
             }
         };
         match self.cells.get(&key) {
-            None => Answer::Value {
+            None => Response::Value {
                 value: None,
                 version: Version(0),
             },
-            Some(cell) => Answer::Value {
+            Some(cell) => Response::Value {
                 value: Some(cell.value),
                 version: cell.version,
             },
@@ -167,7 +167,7 @@ impl StateMachine for Registers {
     fn apply(&mut self, version: Version, command: &[u8]) -> Vec<u8> {
         match Command::decode(command) {
             Ok(command) => self.execute(version, command),
-            Err(_) => Answer::Malformed,
+            Err(_) => Response::Malformed,
         }
         .encode()
     }
@@ -175,7 +175,7 @@ impl StateMachine for Registers {
     fn query(&self, query: &[u8]) -> Vec<u8> {
         match Query::decode(query) {
             Ok(query) => self.answer(query),
-            Err(_) => Answer::Malformed,
+            Err(_) => Response::Malformed,
         }
         .encode()
     }
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_register_never_written_is_nil_at_version_zero() {
-        let expected = Answer::Value {
+        let expected = Response::Value {
             value: None,
             version: Version(0),
         };
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_read_returns_the_last_write_with_its_version() {
-        let expected = Answer::Value {
+        let expected = Response::Value {
             value: Some(5),
             version: Version(2),
         };
@@ -241,10 +241,10 @@ mod tests {
                 to: 5,
             },
         );
-        assert_eq!(answer, Answer::Swapped { version: Version(9) });
+        assert_eq!(answer, Response::Swapped { version: Version(9) });
         assert_eq!(
             registers.answer(READ_7),
-            Answer::Value {
+            Response::Value {
                 value: Some(5),
                 version: Version(9)
             }
@@ -265,7 +265,7 @@ mod tests {
         );
         assert_eq!(
             answer,
-            Answer::Mismatch {
+            Response::Mismatch {
                 found: 4,
                 version: Version(1)
             }
@@ -284,7 +284,7 @@ mod tests {
                 to: 5,
             },
         );
-        assert_eq!(answer, Answer::Missing);
+        assert_eq!(answer, Response::Missing);
         assert_eq!(registers, Registers::new());
     }
 
@@ -293,10 +293,10 @@ mod tests {
         let mut registers = written(&[(7, 4)]);
         let before = registers.clone();
         assert_eq!(
-            Answer::decode(&registers.apply(Version(2), &[0xff; 3])),
-            Ok(Answer::Malformed)
+            Response::decode(&registers.apply(Version(2), &[0xff; 3])),
+            Ok(Response::Malformed)
         );
-        assert_eq!(Answer::decode(&registers.query(&[])), Ok(Answer::Malformed));
+        assert_eq!(Response::decode(&registers.query(&[])), Ok(Response::Malformed));
         assert!(registers.restore(&[0xff; 3]).is_err());
         assert_eq!(registers, before);
     }

@@ -3,7 +3,7 @@
 //! This crate is internal to Splitbrain: its API can change in any release.
 //!
 //! [`Znodes`] is the state machine: persistent, ephemeral and sequential nodes with their versions, atomic multi-step
-//! operations, and the sessions that own ephemeral nodes. A protocol carries [`Command`], [`Query`] and [`Answer`] as
+//! operations, and the sessions that own ephemeral nodes. A protocol carries [`Command`], [`Query`] and [`Response`] as
 //! opaque bytes. [`wire`] is ZooKeeper's binary client protocol, and [`Watches`] computes the events for a client's
 //! watches.
 //!
@@ -21,7 +21,7 @@ pub mod wire;
 
 pub use changes::{Change, What};
 pub use mutants::{MUTANTS, Mutant};
-pub use operation::{ANY_VERSION, Answer, Command, Create, Error, Query, Step, Told};
+pub use operation::{ANY_VERSION, Command, Create, Error, Output, Query, Response, Step};
 pub use state::Znodes;
 pub use tree::Stat;
 pub use watches::{Event, Watches};

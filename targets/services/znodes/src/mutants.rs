@@ -1,6 +1,6 @@
 //! Mutants of the tree, each with a bug that is specific to this kind of service.
 
-use splitbrain_consensus::{Planted, describe_mutants};
+use splitbrain_consensus::{MutantDescription, describe_mutants};
 
 /// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -20,38 +20,38 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const MUTANTS: &[Planted<Mutant>] = &[
-    Planted {
+pub const MUTANTS: &[MutantDescription<Mutant>] = &[
+    MutantDescription {
         mutant: Mutant::SequenceNumberTwice,
         name: "sequence-number-twice",
         breaks: "no two sequential children of a znode get the same number",
         anomaly: "lost element",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::MultiInParts,
         name: "multi-in-parts",
         breaks: "a multi-operation request applies all of its steps or none",
         anomaly: "wrong total",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SetTakesOlderVersion,
         name: "set-takes-older-version",
         breaks: "data is replaced only if its version matches the expected version",
         anomaly: "lost increment",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::SessionEndTakesNewest,
         name: "session-end-takes-newest",
         breaks: "a session that ends deletes only its own ephemeral nodes",
         anomaly: "two holders at once",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::ChildrenMissLast,
         name: "children-miss-last",
         breaks: "listing a znode returns all of its children",
         anomaly: "lost element",
     },
-    Planted {
+    MutantDescription {
         mutant: Mutant::EqualSetKeepsZxid,
         name: "equal-set-keeps-zxid",
         breaks: "every write has its own zxid",

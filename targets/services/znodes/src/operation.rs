@@ -102,16 +102,16 @@ pub enum Query {
 
 /// The response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     /// The version of the state when it was done.
     pub zxid: Version,
     /// The result.
-    pub told: Result<Told, Error>,
+    pub output: Result<Output, Error>,
 }
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Told {
+pub enum Output {
     /// Nothing more than that it is done.
     Done,
     /// The session that was started or resumed.
@@ -126,7 +126,7 @@ pub enum Told {
     Children(Vec<String>, Stat),
     /// The results of several operations. Either all steps succeed, or all fail and the one that caused the failure has
     /// its reason.
-    All(Vec<Result<Told, Error>>),
+    All(Vec<Result<Output, Error>>),
     /// Changes, ascending.
     Changes(Vec<(Version, Change)>),
 }
@@ -180,4 +180,4 @@ macro_rules! travels {
     )*};
 }
 
-travels!(Command, Query, Answer);
+travels!(Command, Query, Response);

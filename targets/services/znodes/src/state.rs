@@ -8,7 +8,7 @@ use splitbrain_consensus::{StateMachine, Version};
 
 use crate::changes::{Changes, What};
 use crate::mutants::Mutant;
-use crate::operation::{ANY_VERSION, Answer, Command, Create, Error, Query, Step, Told};
+use crate::operation::{ANY_VERSION, Command, Create, Error, Output, Query, Response, Step};
 use crate::sessions::{Session, Sessions};
 use crate::tree::{Node, Stamp, Tree, can_be, split};
 
@@ -52,7 +52,7 @@ impl Znodes {
     }
 
     /// Executes a command, as [`StateMachine::apply`] does for an encoded one.
-    pub fn execute(&mut self, version: Version, command: &Command) -> Answer {
+    pub fn execute(&mut self, version: Version, command: &Command) -> Response {
         self.version = version;
         let output = match command {
             Command::Begin { timeout_ms } => {
@@ -62,50 +62,50 @@ impl Znodes {
                     nodes: Default::default(),
                 };
                 self.sessions.insert(version.0, session);
-                Ok(Told::Session(version.0))
+                Ok(Output::Session(version.0))
             }
             Command::Touch(id) => match self.sessions.get_mut(id) {
                 Some(session) => {
                     session.heard = version;
-                    Ok(Told::Session(*id))
+                    Ok(Output::Session(*id))
                 }
                 None => Err(Error::SessionExpired),
             },
             Command::Close(id) => self.end(*id),
             Command::Expire { session, heard } => match self.sessions.get(session) {
                 Some(known) if known.heard == *heard => self.end(*session),
-                _ => Ok(Told::Done),
+                _ => Ok(Output::Done),
             },
             Command::Do {
                 session,
                 at_ms,
                 steps,
             } => match self.sessions.contains_key(session) {
-                true => Ok(Told::All(self.execute_steps(*session, *at_ms, steps))),
+                true => Ok(Output::All(self.execute_steps(*session, *at_ms, steps))),
                 false => Err(Error::SessionExpired),
             },
         };
-        Answer {
+        Response {
             zxid: version,
-            told: output,
+            output,
         }
     }
 
     /// Executes a query, as [`StateMachine::query`] does for an encoded one.
     #[must_use]
-    pub fn look(&self, query: &Query) -> Answer {
-        Answer {
+    pub fn query_decoded(&self, query: &Query) -> Response {
+        Response {
             zxid: self.version,
-            told: self.read(query),
+            output: self.read(query),
         }
     }
 
-    fn read(&self, query: &Query) -> Result<Told, Error> {
+    fn read(&self, query: &Query) -> Result<Output, Error> {
         Ok(match query {
-            Query::Exists(path) => Told::Stat(self.tree.get(path)?.stat()),
+            Query::Exists(path) => Output::Stat(self.tree.get(path)?.stat()),
             Query::Data(path) => {
                 let node = self.tree.get(path)?;
-                Told::Data(node.data.clone(), node.stat())
+                Output::Data(node.data.clone(), node.stat())
             }
             Query::Children(path) => {
                 let node = self.tree.get(path)?;
@@ -113,16 +113,16 @@ impl Znodes {
                 if self.mutant == Some(Mutant::ChildrenMissLast) {
                     names.pop();
                 }
-                Told::Children(names, node.stat())
+                Output::Children(names, node.stat())
             }
-            Query::All(all) => Told::All(all.iter().map(|query| self.read(query)).collect()),
-            Query::Changes(since) => Told::Changes(self.changes.since(*since).ok_or(Error::NotTried)?),
-            Query::Nothing => Told::Done,
+            Query::All(all) => Output::All(all.iter().map(|query| self.read(query)).collect()),
+            Query::Changes(since) => Output::Changes(self.changes.since(*since).ok_or(Error::NotTried)?),
+            Query::Nothing => Output::Done,
         })
     }
 
     /// Executes the steps atomically, and returns the result of each.
-    fn execute_steps(&mut self, session: u64, at_ms: u64, steps: &[Step]) -> Vec<Result<Told, Error>> {
+    fn execute_steps(&mut self, session: u64, at_ms: u64, steps: &[Step]) -> Vec<Result<Output, Error>> {
         let stamp = Stamp {
             version: self.version,
             at_ms,
@@ -166,7 +166,7 @@ impl Znodes {
         }
     }
 
-    fn step(&mut self, session: u64, stamp: Stamp, step: &Step, done: &mut Done) -> Result<Told, Error> {
+    fn step(&mut self, session: u64, stamp: Stamp, step: &Step, done: &mut Done) -> Result<Output, Error> {
         match step {
             Step::Create(create) => self.create(session, stamp, create, done),
             Step::Delete { path, version } => {
@@ -176,13 +176,13 @@ impl Znodes {
                     done.ephemeral.push((owner, path.clone(), false));
                 }
                 self.changes.note(stamp.version, path, What::Deleted);
-                Ok(Told::Done)
+                Ok(Output::Done)
             }
             Step::Set { path, data, version } => {
                 let node = self.tree.get(path)?;
                 let found = node.stat();
                 if self.mutant == Some(Mutant::EqualSetKeepsZxid) && node.data == *data {
-                    return Ok(Told::Stat(found));
+                    return Ok(Output::Stat(found));
                 }
                 let is_late =
                     self.mutant == Some(Mutant::SetTakesOlderVersion) && *version == found.version - 1;
@@ -190,9 +190,9 @@ impl Znodes {
                 self.keep(path, done);
                 let stat = self.tree.set(stamp, path, data, version)?;
                 self.changes.note(stamp.version, path, What::Set);
-                Ok(Told::Stat(stat))
+                Ok(Output::Stat(stat))
             }
-            Step::Check { path, version } => self.tree.get(path)?.check(*version).map(|()| Told::Done),
+            Step::Check { path, version } => self.tree.get(path)?.check(*version).map(|()| Output::Done),
         }
     }
 
@@ -202,7 +202,7 @@ impl Znodes {
         stamp: Stamp,
         create: &Create,
         done: &mut Done,
-    ) -> Result<Told, Error> {
+    ) -> Result<Output, Error> {
         let (above, _) = split(&create.path)
             .filter(|_| can_be(create))
             .ok_or(Error::BadArguments)?;
@@ -219,7 +219,7 @@ impl Znodes {
         }
         self.changes.note(stamp.version, &path, What::Created);
         let stat = self.tree.get(&path)?.stat();
-        Ok(Told::Created(path, stat))
+        Ok(Output::Created(path, stat))
     }
 
     /// Keeps a node and the one above it as they are, where a later step may fail.
@@ -238,7 +238,7 @@ impl Znodes {
     }
 
     /// Ends a session with its ephemeral nodes.
-    fn end(&mut self, id: u64) -> Result<Told, Error> {
+    fn end(&mut self, id: u64) -> Result<Output, Error> {
         let session = self.sessions.remove(&id).ok_or(Error::SessionExpired)?;
         let mut paths = session.nodes;
         if self.mutant == Some(Mutant::SessionEndTakesNewest)
@@ -252,7 +252,7 @@ impl Znodes {
         };
         let steps: Vec<Step> = paths.into_iter().map(delete).collect();
         self.execute_steps(id, 0, &steps);
-        Ok(Told::Done)
+        Ok(Output::Done)
     }
 }
 
@@ -260,9 +260,9 @@ impl StateMachine for Znodes {
     fn apply(&mut self, version: Version, command: &[u8]) -> Vec<u8> {
         match Command::decode(command) {
             Some(command) => self.execute(version, &command),
-            None => Answer {
+            None => Response {
                 zxid: self.version,
-                told: Err(Error::Malformed),
+                output: Err(Error::Malformed),
             },
         }
         .encode()
@@ -270,10 +270,10 @@ impl StateMachine for Znodes {
 
     fn query(&self, query: &[u8]) -> Vec<u8> {
         match Query::decode(query) {
-            Some(query) => self.look(&query),
-            None => Answer {
+            Some(query) => self.query_decoded(&query),
+            None => Response {
                 zxid: self.version,
-                told: Err(Error::Malformed),
+                output: Err(Error::Malformed),
             },
         }
         .encode()

@@ -22,5 +22,5 @@ pub(crate) const MUTANTS: &[MutantInfo] = &[
     seen_by(Mutant::ClockNotAdvanced, "partition", REGISTERS),
     seen_by(Mutant::LastArrivalWins, "partition", REGISTERS),
     seen_by(Mutant::RewriteLosesElement, "kill", SET),
-    seen_by(Mutant::IdsBeginAnew, "kill", IDS),
+    seen_by(Mutant::IdsRestart, "kill", IDS),
 ];

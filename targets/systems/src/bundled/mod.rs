@@ -37,7 +37,10 @@ pub use znodes::Znodes;
 
 #[test]
 fn every_mutant_has_a_recipe() {
-    fn check<M>(recipes: &[crate::system::MutantInfo], mutants: &[splitbrain_consensus::Planted<M>]) {
+    fn check<M>(
+        recipes: &[crate::system::MutantInfo],
+        mutants: &[splitbrain_consensus::MutantDescription<M>],
+    ) {
         let names = Vec::from_iter(mutants.iter().map(|it| it.name));
         assert_eq!(Vec::from_iter(recipes.iter().map(|it| it.name)), names);
     }

@@ -16,7 +16,7 @@ const MUTANTS: &[MutantInfo] = &[
         &["--workload=rw-register", "--consistency=strict-serializable"],
     ),
     MutantInfo::seen_by(Mutant::TransferInHalves.info(), &["--workload=bank"]),
-    MutantInfo::seen_by(Mutant::TokensBeginAnew.info(), &["--workload=lock"]),
+    MutantInfo::seen_by(Mutant::TokensRestart.info(), &["--workload=lock"]),
     MutantInfo::seen_by(Mutant::LockForAll.info(), &["--workload=lock"]),
     MutantInfo::seen_by(Mutant::WatchBeginsLate.info(), &["--workload=watch"]),
     MutantInfo::seen_by(Mutant::IdsInTenBits.info(), &["--workload=unique-ids"]),

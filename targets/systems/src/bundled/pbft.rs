@@ -72,7 +72,7 @@ impl System for Pbft {
             mutants: &ALL,
             simulated_voters: &[4, 4, 5, 7],
             write_quorum: |voters, _, _| Some(size(voters).quorum()),
-            byzantine_nodes_max: |voters| size(u16::try_from(voters).unwrap_or(u16::MAX)).traitors(),
+            byzantine_nodes_max: |voters| size(u16::try_from(voters).unwrap_or(u16::MAX)).max_faulty(),
             modes_that_trust_nodes: &[READ_ONLY],
             register_only_modes: &[READ_ONLY],
             ..Properties::BUNDLED

@@ -12,7 +12,7 @@ use splitbrain_drivers::{Call, Completion, Connection, DRIVERS};
 use splitbrain_node::{NodeArgs, run_named};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
-use splitbrain_service::{Answer, Command, Registers};
+use splitbrain_service::{Command, Registers, Response};
 use splitbrain_systems::{NodeAddrs, NodeSpec, System, catalog_spec, systems};
 use tempfile::TempDir;
 
@@ -234,7 +234,7 @@ async fn answers_as_the_bundled_systems_do(node: &Node) {
     let mut state = Registers::new();
     for (at, request) in requests().into_iter().enumerate() {
         let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
-        let Answer::Steps(brought) = state.execute(Version(at as u64 + 1), Command::Steps(steps)) else {
+        let Response::Steps(brought) = state.execute(Version(at as u64 + 1), Command::Steps(steps)) else {
             panic!("{request} is refused");
         };
         let answer = clients[at % 2].ok(request.clone()).await;

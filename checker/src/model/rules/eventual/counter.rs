@@ -148,7 +148,7 @@ impl Counter {
                 Ok(None) => continue,
                 Ok(Some(missed)) => missed,
                 // The violations that were already found remain valid.
-                Err(Limit::Spent(exceeded)) => {
+                Err(Limit::LimitExceeded(exceeded)) => {
                     return findings.inconclusive(|| format!("{exceeded} before there was a verdict"));
                 }
                 Err(Limit::Sums) => {

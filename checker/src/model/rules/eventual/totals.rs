@@ -1,18 +1,18 @@
 //! The sums that some of many numbers can make.
 
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::sort::SortByInts;
 
 /// Why it was not found out what the numbers can make.
 pub(super) enum Limit {
-    Spent(Spent),
+    LimitExceeded(LimitExceeded),
     /// They make too many different sums.
     Sums,
 }
 
-impl From<Spent> for Limit {
-    fn from(exceeded: Spent) -> Self {
-        Self::Spent(exceeded)
+impl From<LimitExceeded> for Limit {
+    fn from(exceeded: LimitExceeded) -> Self {
+        Self::LimitExceeded(exceeded)
     }
 }
 
@@ -73,7 +73,7 @@ impl Totals {
     }
 
     /// Whether some of the numbers make `sum` together with one of `others`.
-    pub(super) fn make(&self, sum: i128, others: &[i128], budget: &Budget) -> Result<bool, Spent> {
+    pub(super) fn make(&self, sum: i128, others: &[i128], budget: &Budget) -> Result<bool, LimitExceeded> {
         for other in others {
             for more in &self.sums {
                 budget.spend(0)?;

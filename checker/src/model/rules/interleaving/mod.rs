@@ -15,7 +15,7 @@ use rustc_hash::FxHashMap;
 use self::search::{Outcome, search};
 use self::state::{Condition, Problem, Step, UNBOUNDED};
 use super::{Example, Findings, RuleInput, RuleReport, Stop};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 use crate::model::lower::Named;
 use crate::model::register::{Op, Register};
 use crate::model::why::describe_call;
@@ -96,7 +96,7 @@ fn lower(input: &RuleInput<'_>) -> Result<(Problem, Vec<u32>), Stop> {
 }
 
 /// An interleaving, or operations that have none.
-fn decide(problem: &Problem, budget: &Budget) -> Result<Result<Vec<u32>, Vec<u32>>, Spent> {
+fn decide(problem: &Problem, budget: &Budget) -> Result<Result<Vec<u32>, Vec<u32>>, LimitExceeded> {
     let evenly_paced = problem.evenly_paced();
     for round in 0..ROUNDS_MAX {
         let attempts = [
@@ -124,7 +124,7 @@ fn decide(problem: &Problem, budget: &Budget) -> Result<Result<Vec<u32>, Vec<u32
             }
         }
     }
-    Err(Spent::Time)
+    Err(LimitExceeded::Time)
 }
 
 /// Removes ever smaller runs of the operations that refute a history, until the budget is spent.
@@ -221,7 +221,7 @@ impl Problem {
         (Self { steps, ..*self }, origin)
     }
 
-    fn is_refuted_by(&self, kept: &[u32], budget: &Budget) -> Result<bool, Spent> {
+    fn is_refuted_by(&self, kept: &[u32], budget: &Budget) -> Result<bool, LimitExceeded> {
         budget.spend_steps(self.steps.len(), 0)?;
         let (part, _) = self.project(kept);
         Ok(matches!(

@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use rustc_hash::FxHashSet;
 
 use super::state::{Problem, State, hash};
-use crate::budget::{Budget, Spent};
+use crate::budget::{Budget, LimitExceeded};
 
 /// The shortest wait for progress, in steps, and the shortest jump, in writes.
 const STALL_STEPS: u64 = 200;
@@ -61,7 +61,7 @@ pub(super) fn search(
     slack: u32,
     steps_max: u64,
     budget: &Budget,
-) -> Result<Outcome, Spent> {
+) -> Result<Outcome, LimitExceeded> {
     let bytes = problem.steps.len() * BYTES_PER_OP;
     budget.spend_steps(problem.steps.len() + problem.values, bytes)?;
     let mut state = State::new(problem, slack);

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::model::stream::Selection;
-use splitbrain_isolation::{Level, Standing, check_levels};
+use splitbrain_isolation::{Level, LevelVerdict, check_levels};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::{Attempt, Streamed, calls, plain};
@@ -63,10 +63,13 @@ impl Streamed<'_> {
                 &isolation::limits_of_description(limits, calls(&part)),
             )
             .ok();
-            let standing = |level: &Level| report.as_ref().and_then(|report| report.standing(*level));
-            undecided.extend(held.iter().filter(|it| standing(it) == Some(Standing::Undecided)));
-            undecided.retain(|it| matches!(standing(it), Some(Standing::Held | Standing::Undecided)));
-            held.retain(|it| standing(it) == Some(Standing::Held));
+            let standing = |level: &Level| report.as_ref().and_then(|report| report.verdict(*level));
+            undecided.extend(
+                held.iter()
+                    .filter(|it| standing(it) == Some(LevelVerdict::Undecided)),
+            );
+            undecided.retain(|it| matches!(standing(it), Some(LevelVerdict::Held | LevelVerdict::Undecided)));
+            held.retain(|it| standing(it) == Some(LevelVerdict::Held));
             match held.is_empty() {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),

@@ -20,7 +20,7 @@ use splitbrain_drivers::Configured;
 use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::Death;
+use splitbrain_nemesis::process::UnexpectedExit;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{
     Address, FaultTasks, Injection, NodeAddrs, Placement, Site, System, SystemSpec, Task,
@@ -306,7 +306,7 @@ impl Deployment for External {
         Ok(())
     }
 
-    fn stop(&self, _cluster: &Cluster) -> (Vec<Death>, Result<()>) {
+    fn stop(&self, _cluster: &Cluster) -> (Vec<UnexpectedExit>, Result<()>) {
         (Vec::new(), self.heal_all())
     }
 

@@ -9,10 +9,10 @@ use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Driver as _;
 use splitbrain_nemesis::data::DataDirectory;
 use splitbrain_nemesis::disk::Mount;
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{Death, LogFiles, NodeProcess, NodeProcesses};
+use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeProcesses, UnexpectedExit};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemSpec};
 
@@ -64,7 +64,7 @@ impl Deployment for Managed {
         started.map_err(|error| host("starting the nodes", &error))
     }
 
-    fn stop(&self, cluster: &Cluster) -> (Vec<Death>, Result<()>) {
+    fn stop(&self, cluster: &Cluster) -> (Vec<UnexpectedExit>, Result<()>) {
         let (deaths, killed) = cluster.processes.kill_all();
         let (of_exempt, also_killed) = cluster.exempt.kill_all();
         let killed = killed
@@ -116,7 +116,7 @@ fn unprepared(error: impl std::error::Error + 'static) -> Failure {
 impl Builder<'_> {
     /// A FUSE disk is slow, so the nodes use the host's file system unless a fault needs one.
     fn has_disk(&self, node: Node) -> bool {
-        node.0 <= self.count && (self.test.schedule.needs(Facility::Disks) || self.test.counts_syncs())
+        node.0 <= self.count && (self.test.schedule.needs(HostFeature::Disks) || self.test.counts_syncs())
     }
 
     fn data(&self, node: Node) -> PathBuf {

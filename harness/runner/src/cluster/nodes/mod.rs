@@ -14,7 +14,7 @@ use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::disk::Mount;
 use splitbrain_nemesis::network::Network;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{Death, NodeProcesses, NodeState, Nodes as _, RecordedExit};
+use splitbrain_nemesis::process::{NodeProcesses, NodeState, Nodes as _, RecordedExit, UnexpectedExit};
 use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
 
 use super::deployment::{Deployment, Kind};
@@ -181,9 +181,9 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Failure::Host`](crate::failure::Failure::Host) if their state cannot be read.
-    pub(crate) fn deaths(&self) -> Result<Vec<Death>> {
-        (self.processes.deaths())
-            .and_then(|deaths| Ok([deaths, self.exempt.deaths()?].concat()))
+    pub(crate) fn deaths(&self) -> Result<Vec<UnexpectedExit>> {
+        (self.processes.unexpected_exits())
+            .and_then(|deaths| Ok([deaths, self.exempt.unexpected_exits()?].concat()))
             .map_err(|error| host("watching the nodes", &error))
     }
 

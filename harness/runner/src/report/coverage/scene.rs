@@ -1,14 +1,14 @@
 //! The input of coverage.
 
 use splitbrain_checker::history::History;
-use splitbrain_nemesis::network::ear::Heard;
+use splitbrain_nemesis::network::capture::CapturedSegments;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 /// What is known of a run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed<'a> {
     /// What the nodes said to each other.
-    pub(crate) heard: &'a Heard,
+    pub(crate) heard: &'a CapturedSegments,
     /// The faults.
     pub(crate) faults: &'a [FaultRecord],
     /// The roles in which nodes were seen.

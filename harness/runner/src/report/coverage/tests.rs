@@ -1,7 +1,7 @@
 use splitbrain_checker::history::History;
 use splitbrain_checker::history::{Action, Key, NodeName, Op, Outcome, ProcessId, Value};
-use splitbrain_nemesis::network::ear::Heard;
-use splitbrain_nemesis::network::ear::{Segment, Sign};
+use splitbrain_nemesis::network::capture::CapturedSegments;
+use splitbrain_nemesis::network::capture::{ConnectionEvent, Segment};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
@@ -9,7 +9,7 @@ use super::*;
 
 const MS: u64 = 1_000_000;
 
-fn segment(at_ms: u64, [from, to]: [u16; 2], bytes: u16, sign: Sign) -> Segment {
+fn segment(at_ms: u64, [from, to]: [u16; 2], bytes: u16, event: ConnectionEvent) -> Segment {
     Segment {
         at_ns: at_ms * MS,
         from: Node(from),
@@ -17,12 +17,12 @@ fn segment(at_ms: u64, [from, to]: [u16; 2], bytes: u16, sign: Sign) -> Segment 
         // A node has one connection to each other, on which it alone speaks.
         ports: (40_000 + to, 7000),
         bytes,
-        sign,
+        event,
     }
 }
 
 fn said(at_ms: u64, way: [u16; 2], bytes: u16) -> Segment {
-    segment(at_ms, way, bytes, Sign::None)
+    segment(at_ms, way, bytes, ConnectionEvent::None)
 }
 
 /// A partition that strikes a node from 1 s to 2 s.
@@ -72,7 +72,7 @@ fn sights(
     nemesis: &[NemesisEvent],
     ops: Vec<Op>,
 ) -> Vec<Sight> {
-    let heard = Heard { segments, missed: 0 };
+    let heard = CapturedSegments { segments, missed: 0 };
     let history = History {
         ops,
         nodes: vec!["n1".into(), "n2".into(), "n3".into()],
@@ -159,18 +159,18 @@ fn messages_of_which_neither_can_be_the_cause_have_no_order() {
 fn it_is_told_what_became_of_a_connection() {
     let accepted = Segment {
         ports: (7000, 40_001),
-        ..segment(2011, [1, 3], 0, Sign::Accept)
+        ..segment(2011, [1, 3], 0, ConnectionEvent::Accept)
     };
     let refused = Segment {
         ports: (7000, 40_002),
-        ..segment(2013, [2, 3], 0, Sign::Reset)
+        ..segment(2013, [2, 3], 0, ConnectionEvent::Reset)
     };
     let segments = [
-        segment(1100, [3, 1], 0, Sign::Connect),
-        segment(2010, [3, 1], 0, Sign::Connect),
+        segment(1100, [3, 1], 0, ConnectionEvent::Connect),
+        segment(2010, [3, 1], 0, ConnectionEvent::Connect),
         accepted,
         said(2012, [3, 1], 20),
-        segment(2012, [3, 2], 0, Sign::Connect),
+        segment(2012, [3, 2], 0, ConnectionEvent::Connect),
         refused,
     ];
     // The first request was never answered.

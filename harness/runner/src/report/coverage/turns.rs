@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use splitbrain_nemesis::network::ear::{Segment, Sign};
+use splitbrain_nemesis::network::capture::{ConnectionEvent, Segment};
 use splitbrain_nemesis::node::Node;
 
 /// After how long a silence a message is news. Leaders that have nothing to say send a heartbeat every tenth of a second.
@@ -92,21 +92,21 @@ struct Listener {
 
 impl Listener {
     fn hear(&mut self, segment: &Segment) {
-        match segment.sign {
+        match segment.event {
             // A request that is repeated is one.
-            Sign::Connect => {
+            ConnectionEvent::Connect => {
                 self.asked.entry(way(segment)).or_insert(segment.at_ns);
             }
-            Sign::Accept => {
+            ConnectionEvent::Accept => {
                 self.asked.remove(&way_back(segment));
                 self.new.extend([way(segment), way_back(segment)]);
             }
-            Sign::Reset => match self.asked.remove(&way_back(segment)) {
+            ConnectionEvent::Reset => match self.asked.remove(&way_back(segment)) {
                 Some(_) => self.note(segment.at_ns, (segment.to, segment.from, Act::WasRefused)),
                 None => self.note(segment.at_ns, (segment.from, segment.to, Act::HungUp)),
             },
-            Sign::Close => self.note(segment.at_ns, (segment.from, segment.to, Act::HungUp)),
-            Sign::None => {}
+            ConnectionEvent::Close => self.note(segment.at_ns, (segment.from, segment.to, Act::HungUp)),
+            ConnectionEvent::None => {}
         }
         if segment.bytes > 0 {
             let size = Size::of(segment.bytes);

@@ -2,8 +2,8 @@
 //! need no knowledge of the system.
 
 use clap::ValueEnum;
-use splitbrain_nemesis::facility::Facility;
 use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Schedule, ScheduledFault, Trigger};
 
@@ -135,11 +135,11 @@ impl Scenario {
     }
 
     /// What it needs of the host.
-    pub(super) fn needs(self) -> &'static [Facility] {
+    pub(super) fn needs(self) -> &'static [HostFeature] {
         match self {
-            Self::IdleLeader => &[Facility::Cuts, Facility::Resets],
-            Self::ReadCost => &[Facility::Queues],
-            _ => &[Facility::Cuts],
+            Self::IdleLeader => &[HostFeature::Cuts, HostFeature::Resets],
+            Self::ReadCost => &[HostFeature::Queues],
+            _ => &[HostFeature::Cuts],
         }
     }
 

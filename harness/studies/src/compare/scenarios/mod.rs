@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::num::NonZeroUsize;
 
-use splitbrain_nemesis::facility::Facility;
+use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::sandbox;
 use splitbrain_reports::comparison::{self as report, Cell, Row};
 
@@ -69,10 +69,10 @@ impl Selection {
             });
         }
         let probe = sandbox::probe_only(&[
-            Facility::Cuts,
-            Facility::Resets,
-            Facility::Queues,
-            Facility::Disks,
+            HostFeature::Cuts,
+            HostFeature::Resets,
+            HostFeature::Queues,
+            HostFeature::Disks,
         ]);
         let probe = probe.map_err(|error| {
             Failure::host(format!(
@@ -83,14 +83,14 @@ impl Selection {
             scenario
                 .needs()
                 .iter()
-                .find_map(|facility| probe.lacks(*facility))
+                .find_map(|facility| probe.unavailable(*facility))
         };
         let selected = scenarios
             .iter()
             .map(|it| (*it, missing(*it).map(ToString::to_string)));
         Ok(Self {
             scenarios: selected.collect(),
-            has_fuse: probe.lacks(Facility::Disks).is_none(),
+            has_fuse: probe.unavailable(HostFeature::Disks).is_none(),
         })
     }
 

@@ -295,7 +295,7 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
             }
             Message::Read { id, query } => self.ready.effects.push(Effect::Read { id, query }),
             Message::ReadResult { id, result } => {
-                self.ready.effects.push(Effect::Answer {
+                self.ready.effects.push(Effect::Respond {
                     id,
                     result,
                     served_by: from,

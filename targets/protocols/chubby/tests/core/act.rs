@@ -4,16 +4,16 @@ use splitbrain_chubby::message::{Call, Event, Message};
 use splitbrain_chubby::{Chubby, File};
 use splitbrain_consensus::{NodeId, Role, Status, Version};
 use splitbrain_service::objects::{Content, Kind, Object, Refused, Step};
-use splitbrain_service::{Answer, Command, Query, Registers};
-use splitbrain_stage::{Act, Node, Stage, Which};
+use splitbrain_service::{Command, Query, Registers, Response};
+use splitbrain_stage::{MessageFilter, Node, TestAdapter, TestCluster};
 
-pub(crate) type Cell = Stage<ChubbyAct>;
+pub(crate) type Cell = TestCluster<ChubbyAct>;
 
 pub(crate) struct ChubbyAct;
 
 /// Script commands specific to Chubby.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Expires this node's election timeout and delivers all messages.
     Elect(Node),
     /// Acquires the lock, optionally reporting the token of a failed holder: `acquire n2 failed=7`.
@@ -32,10 +32,10 @@ fn letter(key: u64) -> char {
     u8::try_from(key).map_or('?', char::from)
 }
 
-impl Act for ChubbyAct {
+impl TestAdapter for ChubbyAct {
     type Core = Chubby;
     type Machine = Registers;
-    type Order = Order;
+    type ScriptCommand = ScriptCommand;
 
     fn message(message: &Message) -> Option<String> {
         match message {
@@ -85,14 +85,14 @@ impl Act for ChubbyAct {
     }
 
     fn result(result: &[u8]) -> String {
-        match Answer::decode(result).expect("an answer of the service") {
-            Answer::Value { value: None, .. } => "none".into(),
-            Answer::Value {
+        match Response::decode(result).expect("an answer of the service") {
+            Response::Value { value: None, .. } => "none".into(),
+            Response::Value {
                 value: Some(value), ..
             } => value.to_string(),
-            Answer::Written { .. } => "ok".into(),
-            Answer::Refused(Refused::Held(token)) => format!("held by {token}"),
-            Answer::Steps(contents) => match contents[..] {
+            Response::Written { .. } => "ok".into(),
+            Response::Refused(Refused::Held(token)) => format!("held by {token}"),
+            Response::Steps(contents) => match contents[..] {
                 [Content::Number(token)] => format!("token {token}"),
                 _ => format!("{contents:?}"),
             },
@@ -100,11 +100,11 @@ impl Act for ChubbyAct {
         }
     }
 
-    fn place(version: Version) -> String {
+    fn format_position(version: Version) -> String {
         format!("slot {}", version.0)
     }
 
-    fn stance(status: &Status) -> String {
+    fn format_role(status: &Status) -> String {
         match (status.role, status.leader) {
             (Role::Leader, _) => format!("master of epoch {}", status.term),
             (_, Some(leader)) => format!("replica of {leader} in epoch {}", status.term),
@@ -112,10 +112,10 @@ impl Act for ChubbyAct {
         }
     }
 
-    fn carry_out(cell: &mut Cell, order: &Order) {
+    fn execute(cell: &mut Cell, order: &ScriptCommand) {
         match order {
-            Order::Elect(node) => elect(cell, node.0),
-            Order::Acquire { node, failed } => {
+            ScriptCommand::Elect(node) => elect(cell, node.0),
+            ScriptCommand::Acquire { node, failed } => {
                 acquire(cell, node.0, *failed);
             }
         }
@@ -143,12 +143,12 @@ fn format_call(call: &Call) -> String {
 /// Advances all clocks so that no node has a recent leader, expires this node's election timeout, and delivers all
 /// messages.
 pub(crate) fn elect(cell: &mut Cell, id: NodeId) {
-    let timeout_ms = cell.options().cell.patience_us / 1_000;
+    let timeout_ms = cell.options().cell.election_timeout_us / 1_000;
     for other in cell.ids() {
         cell.pass_ms(timeout_ms, other);
     }
     cell.advance_ms(2 * timeout_ms, &[id]);
-    cell.deliver(&Which::default());
+    cell.deliver(&MessageFilter::default());
 }
 
 /// Submits a request to acquire the lock. Returns the request's number.

@@ -7,7 +7,7 @@ use splitbrain_chubby::{Chubby, Mutant, Options, ReadMode};
 use splitbrain_consensus::sim::{
     ClientOutcome, ClientRequest, Clients, Nemesis, Outcome, SimConfig, simulate,
 };
-use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_service::{Command, Query, Registers, Response};
 use splitbrain_stage::simulation::{assert_detected, assert_deterministic, cases};
 
 /// The number of registers. It is small so that they are constantly cached and written.
@@ -69,8 +69,8 @@ impl Clients<ReadMode> for StaleReadDetector {
         let ClientOutcome::Result { result, .. } = outcome else {
             return;
         };
-        let version = match Answer::decode(&result).expect("an answer of the service") {
-            Answer::Value { version, .. } | Answer::Written { version } => version.0,
+        let version = match Response::decode(&result).expect("an answer of the service") {
+            Response::Value { version, .. } | Response::Written { version } => version.0,
             other => panic!("nobody asked for {other:?}"),
         };
         let thread = &self.threads[at];
@@ -92,7 +92,7 @@ fn run(seed: u64, config: &SimConfig, mutant: Option<Mutant>, modes: &'static [R
         // Sessions must outlast a failover, or every cache is empty by the time there is a new master.
         options.session_lease_us = 1_000_000;
         options.master_lease_us = 60_000;
-        options.cell.patience_us = 60_000;
+        options.cell.election_timeout_us = 60_000;
         options.cell.heartbeat_interval_us = 12_000;
     }
     options.cell.snapshot_threshold_slots = 100;
@@ -128,7 +128,7 @@ fn invariants_hold_and_no_read_is_stale() {
             outcome.at_us,
             outcome.faults
         );
-        answers += outcome.stats.answers;
+        answers += outcome.stats.responses;
     }
     assert!(answers > 325 * cases(10), "only {answers} responses");
 }

@@ -6,7 +6,7 @@ use splitbrain_commit::message::{Message, Prepare, Record, TxnId, Vote};
 use splitbrain_commit::{AtomicCommit, Options, Part, ReadMode};
 use splitbrain_consensus::{Effect, Incarnation, NodeId, Protocol, Refusal, RequestId, Setup, Time};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
-use splitbrain_service::{Answer, Command, Query};
+use splitbrain_service::{Command, Query, Response};
 
 /// The script operations on a 2PC or 3PC cluster.
 pub(crate) trait ScriptTarget {
@@ -198,8 +198,8 @@ fn key(name: &str) -> Object {
 
 fn format_effect(node: NodeId, effect: Effect) -> String {
     match effect {
-        Effect::Answer { result, .. } => {
-            let answer = Answer::decode(&result).expect("an answer of the service");
+        Effect::Respond { result, .. } => {
+            let answer = Response::decode(&result).expect("an answer of the service");
             format!("{node} answers {}", format_result(&answer))
         }
         Effect::Refuse { refusal, .. } => {
@@ -214,8 +214,8 @@ fn format_effect(node: NodeId, effect: Effect) -> String {
     }
 }
 
-fn format_result(answer: &Answer) -> String {
-    let Answer::Steps(contents) = answer else {
+fn format_result(answer: &Response) -> String {
+    let Response::Steps(contents) = answer else {
         return format!("{answer:?}");
     };
     let content = |content: &Content| match content {

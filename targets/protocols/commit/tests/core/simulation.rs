@@ -10,7 +10,7 @@ use splitbrain_consensus::sim::{
     ClientOutcome, ClientRequest, Clients, Nemesis, Outcome, SimConfig, simulate,
 };
 use splitbrain_service::objects::{Content, Kind, Object, Step};
-use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_service::{Command, Query, Registers, Response};
 use splitbrain_stage::simulation::{assert_detected, cases};
 
 const CLIENTS: usize = 12;
@@ -71,7 +71,7 @@ impl Clients<ReadMode> for Bank {
             (false, ClientOutcome::Result { .. }) => customer.acknowledged += 1,
             (false, ClientOutcome::Refused(Refusal::Unknown)) => customer.unknown += 1,
             (true, ClientOutcome::Result { result, .. }) => {
-                let Ok(Answer::Steps(held)) = Answer::decode(&result) else {
+                let Ok(Response::Steps(held)) = Response::decode(&result) else {
                     panic!("a read of accounts is answered by what they hold");
                 };
                 let coins = |content: &Content| match content {

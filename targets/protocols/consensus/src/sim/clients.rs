@@ -36,7 +36,7 @@ pub enum ClientOutcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     /// After a random think time.
-    AfterAPause,
+    AfterThinkTime,
     /// At this time in virtual microseconds, or immediately if it has passed.
     At(u64),
     /// Never.
@@ -44,7 +44,7 @@ pub enum Next {
 }
 
 /// The number of responses that every client must receive after all faults have healed.
-pub const ANSWERS_AFTER_HEALING: u32 = 3;
+pub const RESPONSES_AFTER_HEALING: u32 = 3;
 
 /// Closed-loop clients.
 pub trait Clients<M> {
@@ -64,16 +64,16 @@ pub trait Clients<M> {
     /// When a thread sends its next request.
     fn next(&self, thread: usize) -> Next {
         let _ = thread;
-        Next::AfterAPause
+        Next::AfterThinkTime
     }
     /// Whether a thread meets the liveness condition, given its number of responses since healing.
     fn is_served(&self, thread: usize, responses_after_healing: u32) -> bool {
         let _ = thread;
-        responses_after_healing >= ANSWERS_AFTER_HEALING
+        responses_after_healing >= RESPONSES_AFTER_HEALING
     }
     /// Describes the liveness condition, for error messages.
     fn needs(&self) -> String {
-        format!("{ANSWERS_AFTER_HEALING} responses")
+        format!("{RESPONSES_AFTER_HEALING} responses")
     }
     /// The next request of an idle thread. `now_us` is virtual time. After `None`, this is called again at
     /// the time that [`next`](Self::next) gives, with a short delay in place of the think time.

@@ -25,7 +25,7 @@ pub struct SimConfig {
     /// The enabled fault families. With none, messages are only delayed.
     pub nemesis: Vec<Nemesis>,
     /// Whether to collect observations of protocol behavior for coverage.
-    pub look: bool,
+    pub observe: bool,
     /// Whether to trace every event.
     pub trace: bool,
     /// Whether to record every random decision, so that the run can be replayed.
@@ -35,7 +35,7 @@ pub struct SimConfig {
 impl SimConfig {
     /// The total number of nodes, including observers.
     #[must_use]
-    pub fn nodes_in_all(&self) -> u16 {
+    pub fn total_nodes(&self) -> u16 {
         self.nodes + self.observers
     }
 }
@@ -51,8 +51,8 @@ impl Default for SimConfig {
             op_timeout_us: 1_000_000,
             clock_drift_ppm: 100_000,
             traitors: 1,
-            nemesis: Nemesis::USUAL.to_vec(),
-            look: false,
+            nemesis: Nemesis::DEFAULT.to_vec(),
+            observe: false,
             trace: false,
             record: false,
         }

@@ -110,7 +110,7 @@ impl Nemesis {
     ];
 
     /// The default families. Few protocols tolerate Byzantine faults.
-    pub const USUAL: [Self; 5] = [
+    pub const DEFAULT: [Self; 5] = [
         Self::Partition,
         Self::Kill,
         Self::Pause,

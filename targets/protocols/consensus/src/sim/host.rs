@@ -2,10 +2,10 @@
 
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients};
 use crate::sim::faults::FaultKind;
-use crate::sim::invariants::Broken;
+use crate::sim::invariants::Violation;
 use crate::sim::node::{Node, Process};
 use crate::sim::random::StreamId;
-use crate::sim::world::{AdminRequest, Event, Input, Led, Simulated, World};
+use crate::sim::world::{AdminRequest, Election, Event, Input, Simulated, World};
 use crate::{Effect, Incarnation, NodeId, Ready, Refusal, RequestId, Setup, StateMachine};
 
 /// How often an input is batched with the next one before the core's output is collected, and the maximum
@@ -25,7 +25,7 @@ where
         to: NodeId,
         message: P::Message,
         sent_in: u64,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         if self.network.is_cut(from, to) {
             return Ok(());
         }
@@ -50,7 +50,7 @@ where
         self.step(to, Input::Receive(from, message))
     }
 
-    pub(super) fn wake(&mut self, node: NodeId) -> Result<(), Broken> {
+    pub(super) fn wake(&mut self, node: NodeId) -> Result<(), Violation> {
         let now_us = self.now_us;
         if let Some(until_us) = self.paused(node) {
             self.queue.put(until_us, Event::Wake { node });
@@ -69,7 +69,7 @@ where
         node: NodeId,
         incarnation: Incarnation,
         position: u64,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         if self.node(node).incarnation != incarnation || self.node(node).process.is_none() {
             return Ok(());
         }
@@ -109,10 +109,10 @@ where
     }
 
     /// Starts a new incarnation of a node from the contents of its disk.
-    pub(super) fn restart(&mut self, id: NodeId) -> Result<(), Broken> {
+    pub(super) fn restart(&mut self, id: NodeId) -> Result<(), Violation> {
         let (now_us, seed) = (self.now_us, self.random.of(StreamId::Incarnations(id)).next_u64());
         let members = (1..=self.config.nodes).map(NodeId).collect();
-        let observers = (self.config.nodes + 1..=self.config.nodes_in_all()).map(NodeId);
+        let observers = (self.config.nodes + 1..=self.config.total_nodes()).map(NodeId);
         let observers = observers.collect();
         let (options, machine) = (self.options.clone(), self.initial_state.clone());
         let node = self.node(id);
@@ -165,7 +165,7 @@ where
     }
 
     /// Passes an input to a core and executes its output.
-    pub(super) fn step(&mut self, id: NodeId, input: Input<P>) -> Result<(), Broken> {
+    pub(super) fn step(&mut self, id: NodeId, input: Input<P>) -> Result<(), Violation> {
         let now_us = self.now_us;
         let node = &mut self.nodes[usize::from(id.0) - 1];
         let (local, incarnation) = (node.clock.local(now_us), node.incarnation);
@@ -223,7 +223,7 @@ where
     }
 
     /// Schedules the node's next wake-up, and triggers any fault that is waiting for an election or a vote.
-    pub(super) fn after_step(&mut self, id: NodeId) -> Result<(), Broken> {
+    pub(super) fn after_step(&mut self, id: NodeId) -> Result<(), Violation> {
         let node = &mut self.nodes[usize::from(id.0) - 1];
         let Some(process) = &mut node.process else {
             return Ok(());
@@ -239,7 +239,7 @@ where
         if status.leader == Some(id) && status.term > self.highest_term_led {
             self.highest_term_led = status.term;
             self.stats.elections += 1;
-            self.led.push(Led {
+            self.elections.push(Election {
                 at_us: self.now_us,
                 node: id,
                 term: status.term,
@@ -257,7 +257,7 @@ where
         Ok(())
     }
 
-    fn handle(&mut self, id: NodeId, ready: Ready<P::Message, P::Record>) -> Result<(), Broken> {
+    fn handle(&mut self, id: NodeId, ready: Ready<P::Message, P::Record>) -> Result<(), Violation> {
         self.send_all(id, ready.messages);
         if !ready.records.is_empty() {
             let takes_us = 50 + self.random.of(StreamId::Disk(id)).next_u64() % self.sync_us_max;
@@ -320,7 +320,7 @@ where
         }
     }
 
-    fn execute_effect(&mut self, id: NodeId, effect: Effect) -> Result<(), Broken> {
+    fn execute_effect(&mut self, id: NodeId, effect: Effect) -> Result<(), Violation> {
         let Some(process) = &mut self.nodes[usize::from(id.0) - 1].process else {
             return Ok(());
         };
@@ -374,7 +374,7 @@ where
                     self.in_core = false;
                 }
             }
-            Effect::Answer {
+            Effect::Respond {
                 id: request,
                 result,
                 served_by,

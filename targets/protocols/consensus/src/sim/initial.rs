@@ -8,7 +8,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use crate::sim::config::SimConfig;
 use crate::sim::faults::{Nemesis, PlannedFault, Triggers, plan_faults};
 use crate::sim::network::NetworkConditions;
-use crate::sim::random::{Chance, Randomness, Tape};
+use crate::sim::random::{RandomSource, Randomness, Tape};
 use crate::sim::script::{ClockStart, Script};
 
 /// The maximum sync latency of a healthy disk, in microseconds.
@@ -43,7 +43,7 @@ impl InitialConditions {
             true => config.clock_drift_ppm,
             false => 0,
         };
-        let clocks = (0..config.nodes_in_all())
+        let clocks = (0..config.total_nodes())
             .map(|_| clock(&mut rng, drift_ppm))
             .collect();
         let planned = plan_faults(&mut rng, config.safety_us, &config.nemesis);
@@ -57,7 +57,7 @@ impl InitialConditions {
             slow_leaders: triggers.slow_leaders,
             faults: Vec::new(),
             heal_us: config.safety_us,
-            chance: Chance { tape: None, seed },
+            random_source: RandomSource { tape: None, seed },
         };
         let tape = config.record.then(Tape::default);
         Self {
@@ -82,7 +82,7 @@ impl InitialConditions {
                 slow_leaders: script.slow_leaders,
             },
             first_request_us: Vec::new(),
-            random: Randomness::replayed(script.chance.clone()),
+            random: Randomness::replayed(script.random_source.clone()),
             script: script.clone(),
         }
     }
@@ -132,6 +132,6 @@ fn clock(rng: &mut ChaCha8Rng, drift_ppm: u64) -> ClockStart {
     };
     ClockStart {
         rate_ppm: 1_000_000 - drift_ppm + drift,
-        shown_us: rng.next_u64() % 1_000_000_000,
+        offset_us: rng.next_u64() % 1_000_000_000,
     }
 }

@@ -3,10 +3,10 @@
 use crate::sim::clients::Clients;
 use crate::sim::faults::{FaultKind, FaultRecord, PlannedFault, cut_pairs};
 use crate::sim::initial::HEALTHY_SYNC_US;
-use crate::sim::invariants::Broken;
+use crate::sim::invariants::Violation;
 use crate::sim::network::NetworkConditions;
 use crate::sim::random::StreamId;
-use crate::sim::script::{Blow, Struck};
+use crate::sim::script::{ScriptedFault, TimedFault};
 use crate::sim::world::{AdminRequest, Event, Input, Simulated, World};
 use crate::{NodeId, StateMachine};
 
@@ -16,7 +16,7 @@ where
     S: StateMachine + Clone,
     C: Clients<P::ReadMode> + ?Sized,
 {
-    pub(super) fn inject(&mut self, fault: PlannedFault) -> Result<(), Broken> {
+    pub(super) fn inject(&mut self, fault: PlannedFault) -> Result<(), Violation> {
         let nodes = match fault.kind {
             FaultKind::IsolateOne
             | FaultKind::IsolateLeader
@@ -112,35 +112,37 @@ where
 
     /// Schedules the restart of a crashed node.
     fn restart_after(&mut self, node: NodeId, lasts_us: u64) {
-        self.record_scripted(lasts_us, Blow::Crash(node));
+        self.record_scripted(lasts_us, ScriptedFault::Crash(node));
         self.queue.put(self.now_us + lasts_us, Event::Restart { node });
     }
 
     /// Records a fault that is injected now.
-    fn record_scripted(&mut self, lasts_us: u64, blow: Blow) {
-        self.struck.push(Struck {
+    fn record_scripted(&mut self, lasts_us: u64, fault: ScriptedFault) {
+        self.scripted.push(TimedFault {
             at_us: self.now_us,
             lasts_us,
-            blow,
+            fault,
         });
     }
 
     /// Injects a fault from a script.
-    pub(super) fn inject_scripted(&mut self, struck: &Struck) -> Result<(), Broken> {
-        let lasts_us = struck.lasts_us;
+    pub(super) fn inject_scripted(&mut self, scripted: &TimedFault) -> Result<(), Violation> {
+        let lasts_us = scripted.lasts_us;
         self.trace
-            .line(self.now_us, format_args!("fault {:?}", struck.blow));
-        match &struck.blow {
-            Blow::Cut(pairs) => self.cut_pairs(pairs.clone(), lasts_us),
-            Blow::Crash(node) => {
+            .line(self.now_us, format_args!("fault {:?}", scripted.fault));
+        match &scripted.fault {
+            ScriptedFault::Cut(pairs) => self.cut_pairs(pairs.clone(), lasts_us),
+            ScriptedFault::Crash(node) => {
                 self.crash(*node);
                 self.restart_after(*node, lasts_us);
             }
-            Blow::Pause(node) => self.pause_node(*node, lasts_us),
-            Blow::Hold(node) => self.hold(*node, lasts_us),
-            Blow::Lie(node) => self.lie(*node, lasts_us),
-            Blow::Transfer(to) => self.administer(AdminRequest::Transfer(*to))?,
-            Blow::Members(members) => self.administer(AdminRequest::ChangeMembers(members.clone()))?,
+            ScriptedFault::Pause(node) => self.pause_node(*node, lasts_us),
+            ScriptedFault::Hold(node) => self.hold(*node, lasts_us),
+            ScriptedFault::Lie(node) => self.lie(*node, lasts_us),
+            ScriptedFault::Transfer(to) => self.administer(AdminRequest::Transfer(*to))?,
+            ScriptedFault::Members(members) => {
+                self.administer(AdminRequest::ChangeMembers(members.clone()))?
+            }
         }
         Ok(())
     }
@@ -179,7 +181,7 @@ where
                 partition: self.partition,
             },
         );
-        self.record_scripted(lasts_us, Blow::Cut(pairs));
+        self.record_scripted(lasts_us, ScriptedFault::Cut(pairs));
     }
 
     fn crash_some(&mut self, fault: PlannedFault) -> Vec<NodeId> {
@@ -210,7 +212,7 @@ where
 
     fn pause_node(&mut self, id: NodeId, lasts_us: u64) {
         self.node(id).paused_until_us = self.now_us + lasts_us;
-        self.record_scripted(lasts_us, Blow::Pause(id));
+        self.record_scripted(lasts_us, ScriptedFault::Pause(id));
     }
 
     /// Delays a node's outgoing messages.
@@ -225,7 +227,7 @@ where
 
     fn hold(&mut self, id: NodeId, lasts_us: u64) {
         self.network.hold(id, self.now_us + lasts_us);
-        self.record_scripted(lasts_us, Blow::Hold(id));
+        self.record_scripted(lasts_us, ScriptedFault::Hold(id));
     }
 
     /// Starts a Byzantine fault. The same nodes are Byzantine throughout a run.
@@ -245,11 +247,11 @@ where
 
     fn lie(&mut self, id: NodeId, lasts_us: u64) {
         self.node(id).byzantine_until_us = self.now_us + lasts_us;
-        self.record_scripted(lasts_us, Blow::Lie(id));
+        self.record_scripted(lasts_us, ScriptedFault::Lie(id));
     }
 
     /// Slows one clock and speeds up the others, within the bound.
-    pub(super) fn slow_down(&mut self, slow: NodeId) -> Result<(), Broken> {
+    pub(super) fn slow_down(&mut self, slow: NodeId) -> Result<(), Violation> {
         let (now_us, drift_ppm) = (self.now_us, self.config.clock_drift_ppm);
         for id in self.nodes.iter().map(|node| node.id).collect::<Vec<_>>() {
             let rate_ppm = if id == slow {
@@ -267,7 +269,7 @@ where
         Ok(())
     }
 
-    fn reconfigure(&mut self, fault: PlannedFault) -> Result<Vec<NodeId>, Broken> {
+    fn reconfigure(&mut self, fault: PlannedFault) -> Result<Vec<NodeId>, Violation> {
         if self.current_leader().is_none() {
             return Ok(Vec::new());
         }
@@ -296,12 +298,12 @@ where
     }
 
     /// Sends an administrative request to the leader, if there is one and it is not paused.
-    fn administer(&mut self, admin_request: AdminRequest) -> Result<(), Broken> {
+    fn administer(&mut self, admin_request: AdminRequest) -> Result<(), Violation> {
         self.record_scripted(
             0,
             match &admin_request {
-                AdminRequest::Transfer(to) => Blow::Transfer(*to),
-                AdminRequest::ChangeMembers(members) => Blow::Members(members.clone()),
+                AdminRequest::Transfer(to) => ScriptedFault::Transfer(*to),
+                AdminRequest::ChangeMembers(members) => ScriptedFault::Members(members.clone()),
             },
         );
         match self.current_leader() {
@@ -311,7 +313,7 @@ where
     }
 
     /// Ends all faults: the liveness phase begins.
-    pub(super) fn heal(&mut self) -> Result<(), Broken> {
+    pub(super) fn heal(&mut self) -> Result<(), Violation> {
         self.trace.line(self.now_us, format_args!("everything heals"));
         self.network.heal();
         self.network.conditions = NetworkConditions::HEALTHY;

@@ -6,7 +6,7 @@
 //! unsynced writes. The [`invariants`] are checked after every step. Then all faults heal, and in the
 //! *liveness* phase every client must be served again.
 //!
-//! A recorded run can be replayed with some of its faults or requests removed ([`play`]).
+//! A recorded run can be replayed with some of its faults or requests removed ([`replay`]).
 //!
 //! The caller supplies the [`Clients`], generates their requests and checks their history.
 
@@ -29,11 +29,11 @@ mod serve;
 mod trace;
 mod world;
 
-pub use clients::{ANSWERS_AFTER_HEALING, ClientOutcome, ClientRequest, Clients, Next};
+pub use clients::{ClientOutcome, ClientRequest, Clients, Next, RESPONSES_AFTER_HEALING};
 pub use config::SimConfig;
 pub use faults::{FaultKind, FaultRecord, Nemesis, PlannedFault};
 pub use initial::features;
 pub use network::NetworkConditions;
-pub use random::{Chance, Tape};
-pub use script::{Blow, ClockStart, Script, Struck};
-pub use world::{Failure, Led, Outcome, Simulated, Stats, play, simulate};
+pub use random::{RandomSource, Tape};
+pub use script::{ClockStart, Script, ScriptedFault, TimedFault};
+pub use world::{Election, Failure, Outcome, Simulated, Stats, replay, simulate};

@@ -1,7 +1,7 @@
 //! The source of randomness during a run.
 //!
 //! A run that is generated from a seed uses a single random stream, so removing one message would change
-//! everything after it. A [replayed](super::play) run therefore has a separate stream for each purpose, such
+//! everything after it. A [replayed](super::replay) run therefore has a separate stream for each purpose, such
 //! as the delays of one link or the syncs of one disk. Each stream starts with the values recorded in the
 //! original run, so removing an event changes little else.
 
@@ -55,7 +55,7 @@ pub struct Tape(BTreeMap<StreamId, Vec<u64>>);
 
 /// The source of randomness for a replayed run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chance {
+pub struct RandomSource {
     /// The values recorded in the original run, which are used first.
     pub tape: Option<Arc<Tape>>,
     /// The seed for values beyond the end of the tape.
@@ -80,16 +80,16 @@ pub(super) enum Randomness {
     },
     /// A separate stream for each purpose.
     Replayed {
-        chance: Chance,
+        random_source: RandomSource,
         streams: FxHashMap<StreamId, Stream>,
     },
 }
 
 impl Randomness {
     /// The randomness of a replayed run.
-    pub(super) fn replayed(chance: Chance) -> Self {
+    pub(super) fn replayed(random_source: RandomSource) -> Self {
         Self::Replayed {
-            chance,
+            random_source,
             streams: FxHashMap::default(),
         }
     }
@@ -101,13 +101,19 @@ impl Randomness {
                 rng,
                 tape: tape.as_mut().map(|tape| tape.0.entry(stream_id).or_default()),
             },
-            Self::Replayed { chance, streams } => {
+            Self::Replayed {
+                random_source,
+                streams,
+            } => {
                 let stream = streams.entry(stream_id).or_insert_with(|| {
-                    let mut rng = ChaCha8Rng::seed_from_u64(chance.seed);
+                    let mut rng = ChaCha8Rng::seed_from_u64(random_source.seed);
                     rng.set_stream(stream_id.number());
                     Stream { taken: 0, rng }
                 });
-                let tape = chance.tape.as_ref().and_then(|tape| tape.0.get(&stream_id));
+                let tape = random_source
+                    .tape
+                    .as_ref()
+                    .and_then(|tape| tape.0.get(&stream_id));
                 StreamRng::Replayed {
                     tape: tape.map_or(&[], Vec::as_slice),
                     stream,
@@ -173,7 +179,7 @@ mod tests {
     const DISK: StreamId = StreamId::Disk(NodeId(1));
 
     fn replayed(tape: Option<Tape>, seed: u64) -> Randomness {
-        Randomness::replayed(Chance {
+        Randomness::replayed(RandomSource {
             tape: tape.map(Arc::new),
             seed,
         })

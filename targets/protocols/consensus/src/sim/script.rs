@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 use crate::NodeId;
 use crate::sim::initial::HEALTHY_SYNC_US;
 use crate::sim::network::NetworkConditions;
-use crate::sim::random::Chance;
+use crate::sim::random::RandomSource;
 
 /// A fault with all random choices resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Blow {
+pub enum ScriptedFault {
     /// Drops messages from the first node of each pair to the second. Replaces any earlier partition.
     Cut(Vec<(NodeId, NodeId)>),
     /// Delays the node's outgoing messages until the fault ends.
@@ -28,7 +28,7 @@ pub enum Blow {
     Lie(NodeId),
 }
 
-impl Blow {
+impl ScriptedFault {
     /// All nodes that the fault names.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
@@ -46,21 +46,21 @@ impl Blow {
 
 /// An injected fault with its timing. Times are virtual microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Struck {
+pub struct TimedFault {
     /// The injection time.
     pub at_us: u64,
     /// The duration, or 0 for an administrative request to the leader.
     pub lasts_us: u64,
     /// The fault.
     #[serde(flatten)]
-    pub blow: Blow,
+    pub fault: ScriptedFault,
 }
 
 /// The initial state of a node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockStart {
     /// The clock's reading at virtual time 0, in microseconds.
-    pub shown_us: u64,
+    pub offset_us: u64,
     /// The clock's rate, in local microseconds per million virtual microseconds.
     pub rate_ppm: u64,
 }
@@ -77,26 +77,26 @@ pub struct Script {
     /// Whether each new leader gets the slowest clock, and the other nodes the fastest.
     pub slow_leaders: bool,
     /// The faults in order of injection.
-    pub faults: Vec<Struck>,
+    pub faults: Vec<TimedFault>,
     /// When everything heals.
     pub heal_us: u64,
     /// The source of all remaining randomness.
-    pub chance: Chance,
+    pub random_source: RandomSource,
 }
 
 impl Script {
     /// Removes all network faults except short delays.
-    pub fn calm_network(&mut self) {
+    pub fn heal_network(&mut self) {
         self.conditions = NetworkConditions::HEALTHY;
     }
 
     /// Gives disks the latency of a healthy disk.
-    pub fn calm_disks(&mut self) {
+    pub fn heal_disks(&mut self) {
         self.sync_us_max = HEALTHY_SYNC_US;
     }
 
     /// Removes clock drift.
-    pub fn calm_clocks(&mut self) {
+    pub fn heal_clocks(&mut self) {
         self.slow_leaders = false;
         for clock in &mut self.clocks {
             clock.rate_ppm = 1_000_000;

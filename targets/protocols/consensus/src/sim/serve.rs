@@ -1,7 +1,7 @@
 //! The clients and the administrator of the simulated cluster.
 
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients, Next};
-use crate::sim::invariants::Broken;
+use crate::sim::invariants::Violation;
 use crate::sim::node::{Node, Process};
 use crate::sim::random::StreamId;
 use crate::sim::world::{AdminRequest, Event, Input, Simulated, World};
@@ -27,7 +27,7 @@ where
     C: Clients<P::ReadMode> + ?Sized,
 {
     /// A thread invokes its next op.
-    pub(super) fn invoke(&mut self, thread: usize) -> Result<(), Broken> {
+    pub(super) fn invoke(&mut self, thread: usize) -> Result<(), Violation> {
         let Some(request) = self.clients.invoke(thread, self.now_us) else {
             self.schedule_next(thread, RETRY_US);
             return Ok(());
@@ -67,7 +67,7 @@ where
 
     /// Delivers a request to its node. A paused node reads it from its socket when it resumes, even if the
     /// client has timed out by then.
-    pub(super) fn request(&mut self, in_flight: InFlightRequest<P::ReadMode>) -> Result<(), Broken> {
+    pub(super) fn request(&mut self, in_flight: InFlightRequest<P::ReadMode>) -> Result<(), Violation> {
         if let Some(until_us) = self.paused(in_flight.node) {
             self.queue.put(until_us, Event::Request(in_flight));
             return Ok(());
@@ -100,7 +100,7 @@ where
         match outcome {
             ClientOutcome::Result { term, .. } => {
                 self.observations.on_response(thread, term);
-                self.stats.answers += 1;
+                self.stats.responses += 1;
                 state.responses_after_healing += u32::from(self.healed);
             }
             ClientOutcome::Refused(_) => pause_us += RETRY_US,
@@ -119,7 +119,7 @@ where
     /// Schedules a thread's next invocation, with `pause_us` as the think time.
     fn schedule_next(&mut self, thread: usize, pause_us: u64) {
         let at_us = match self.clients.next(thread) {
-            Next::AfterAPause => self.now_us + pause_us,
+            Next::AfterThinkTime => self.now_us + pause_us,
             Next::At(at_us) => at_us.max(self.now_us),
             Next::Never => return,
         };
@@ -127,8 +127,8 @@ where
     }
 
     /// Restores the full membership of the healed cluster.
-    pub(super) fn restore_membership(&mut self) -> Result<(), Broken> {
-        let all: Vec<NodeId> = (1..=self.config.nodes_in_all()).map(NodeId).collect();
+    pub(super) fn restore_membership(&mut self) -> Result<(), Violation> {
+        let all: Vec<NodeId> = (1..=self.config.total_nodes()).map(NodeId).collect();
         let (voters, observers) = all.split_at(self.config.nodes.into());
         let leader = self.current_leader();
         if let Some(leader) = leader
@@ -169,7 +169,7 @@ where
                 "{} is a {} in {} {}, and has applied up to {}",
                 node.id,
                 status.role.name(),
-                P::WORDS.term,
+                P::TERMINOLOGY.term,
                 status.term,
                 status.applied.0
             ),

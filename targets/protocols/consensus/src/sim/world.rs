@@ -8,13 +8,13 @@ use crate::sim::clock::Clock;
 use crate::sim::config::SimConfig;
 use crate::sim::faults::{FaultRecord, PlannedFault, Triggers};
 use crate::sim::initial::InitialConditions;
-use crate::sim::invariants::{Broken, Invariants};
+use crate::sim::invariants::{Invariants, Violation};
 use crate::sim::network::{Network, NetworkConditions};
 use crate::sim::node::Node;
 use crate::sim::observations::Observations;
 use crate::sim::queue::EventQueue;
 use crate::sim::random::Randomness;
-use crate::sim::script::{Script, Struck};
+use crate::sim::script::{Script, TimedFault};
 use crate::sim::serve::InFlightRequest;
 use crate::sim::trace::Trace;
 use crate::{Incarnation, Inspect, NodeId, Protocol, Refusal, StateMachine, Time};
@@ -32,7 +32,7 @@ impl<P: Protocol + Inspect> Simulated for P {}
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// An invariant was violated.
-    Invariant(Broken),
+    Invariant(Violation),
     /// The healed cluster did not serve its clients.
     Stuck(String),
     /// The core panicked, for example on a failed assertion.
@@ -47,14 +47,14 @@ pub struct Stats {
     /// Events processed.
     pub events: u64,
     /// Requests that got a result.
-    pub answers: u64,
+    pub responses: u64,
     /// Terms or epochs that had a leader.
     pub elections: u64,
 }
 
 /// The election of a leader in a new term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Led {
+pub struct Election {
     /// When the node was first observed as leader, in virtual microseconds.
     pub at_us: u64,
     /// The node.
@@ -75,13 +75,13 @@ pub struct Outcome {
     /// The faults as they happened.
     pub faults: Vec<FaultRecord>,
     /// The leader elections.
-    pub led: Vec<Led>,
+    pub elections: Vec<Election>,
     /// A script that replays the run, if recording was enabled.
     pub script: Option<Script>,
     /// Statistics.
     pub stats: Stats,
     /// The distinct observations of protocol behavior, as hashes. Empty unless they were requested.
-    pub sights: Vec<u64>,
+    pub observations: Vec<u64>,
     /// The events, one per line, if tracing was enabled.
     pub trace: Option<String>,
 }
@@ -114,7 +114,7 @@ pub(super) enum Event<M, R> {
         fault: PlannedFault,
     },
     InjectScripted {
-        struck: Struck,
+        scripted: TimedFault,
     },
     InjectTriggered {
         fault: PlannedFault,
@@ -186,8 +186,8 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) healed: bool,
     pub(super) faults: Vec<FaultRecord>,
     /// The same faults, with all random choices resolved.
-    pub(super) struck: Vec<Struck>,
-    pub(super) led: Vec<Led>,
+    pub(super) scripted: Vec<TimedFault>,
+    pub(super) elections: Vec<Election>,
     pub(super) triggers: Triggers,
     /// The Byzantine nodes of this run, chosen at the first Byzantine fault.
     pub(super) traitors: Vec<NodeId>,
@@ -222,7 +222,7 @@ where
 
 /// Replays a script until all faults have healed and every client has been served, or the run fails. The
 /// script overrides the corresponding settings in `config`.
-pub fn play<P, S, C>(
+pub fn replay<P, S, C>(
     script: &Script,
     config: &SimConfig,
     options: P::Options,
@@ -269,16 +269,16 @@ where
     let conditions = script.conditions;
     let tape = world.random.into_tape().map(Arc::new);
     let is_recorded = tape.is_some();
-    (script.faults, script.chance.tape) = (world.struck, tape);
+    (script.faults, script.random_source.tape) = (world.scripted, tape);
     Outcome {
         failure,
         at_us: world.now_us,
         conditions,
         faults: world.faults,
-        led: world.led,
+        elections: world.elections,
         script: is_recorded.then_some(script),
         stats: world.stats,
-        sights: world.observations.into_all(),
+        observations: world.observations.into_all(),
         trace: world.trace.into_lines(),
     }
 }
@@ -305,22 +305,22 @@ where
         let script = &initial.script;
         let mut queue = EventQueue::new();
         let mut nodes = Vec::new();
-        for (id, clock) in (1..=config.nodes_in_all()).map(NodeId).zip(&script.clocks) {
-            nodes.push(Node::new(id, Clock::new(Time(clock.shown_us), clock.rate_ppm)));
+        for (id, clock) in (1..=config.total_nodes()).map(NodeId).zip(&script.clocks) {
+            nodes.push(Node::new(id, Clock::new(Time(clock.offset_us), clock.rate_ppm)));
             queue.put(0, Event::Restart { node: id });
         }
         for fault in &initial.planned {
             queue.put(fault.at_us, Event::Inject { fault: *fault });
         }
-        for struck in &script.faults {
-            let struck = struck.clone();
-            queue.put(struck.at_us, Event::InjectScripted { struck });
+        for scripted in &script.faults {
+            let scripted = scripted.clone();
+            queue.put(scripted.at_us, Event::InjectScripted { scripted });
         }
         queue.put(script.heal_us, Event::Heal);
         queue.put(script.heal_us + config.liveness_us, Event::LivenessTimeout);
         for thread in 0..clients.threads() {
             let at_us = match clients.next(thread) {
-                Next::AfterAPause => initial.first_request_us(thread),
+                Next::AfterThinkTime => initial.first_request_us(thread),
                 Next::At(at_us) => at_us,
                 Next::Never => continue,
             };
@@ -333,23 +333,23 @@ where
             now_us: 0,
             queue,
             nodes,
-            network: Network::new(config.nodes_in_all(), script.conditions),
+            network: Network::new(config.total_nodes(), script.conditions),
             partition: 0,
             threads: vec![Thread::new(); clients.threads()],
             clients,
             healed: false,
             faults: Vec::new(),
-            struck: Vec::new(),
-            led: Vec::new(),
+            scripted: Vec::new(),
+            elections: Vec::new(),
             triggers: initial.triggers,
             traitors: Vec::new(),
-            observations: Observations::new(config.nodes_in_all(), config.look),
+            observations: Observations::new(config.total_nodes(), config.observe),
             trace: Trace::new(config.trace),
             stats: Stats::default(),
-            invariants: Invariants::new(config.nodes_in_all(), P::WORDS, P::APPLIES_IN_ORDER),
+            invariants: Invariants::new(config.total_nodes(), P::TERMINOLOGY, P::APPLIES_IN_ORDER),
             sync_us_max: script.sync_us_max,
             events_max: (script.heal_us + config.liveness_us) / 1_000_000
-                * u64::from(config.nodes_in_all())
+                * u64::from(config.total_nodes())
                 * EVENTS_PER_NODE_SECOND_MAX,
             highest_term_led: 0,
             in_core: false,
@@ -371,12 +371,12 @@ where
             if let Event::LivenessTimeout = event {
                 return Some(Failure::Stuck(self.describe_liveness_failure()));
             }
-            if let Err(broken) = self.execute(event) {
+            if let Err(violation) = self.execute(event) {
                 self.trace.line(
                     self.now_us,
-                    format_args!("broken {}: {}", broken.invariant, broken.what),
+                    format_args!("broken {}: {}", violation.invariant, violation.description),
                 );
-                return Some(Failure::Invariant(broken));
+                return Some(Failure::Invariant(violation));
             }
             if self.healed && (0..self.threads.len()).all(|thread| self.is_served(thread)) {
                 return None;
@@ -385,7 +385,7 @@ where
         unreachable!("the end of the liveness phase is in the queue")
     }
 
-    fn execute(&mut self, event: Event<P::Message, P::ReadMode>) -> Result<(), Broken> {
+    fn execute(&mut self, event: Event<P::Message, P::ReadMode>) -> Result<(), Violation> {
         match event {
             Event::Deliver {
                 from,
@@ -408,7 +408,7 @@ where
                 Ok(())
             }
             Event::Inject { fault } => self.inject(fault),
-            Event::InjectScripted { struck } => self.inject_scripted(&struck),
+            Event::InjectScripted { scripted } => self.inject_scripted(&scripted),
             Event::InjectTriggered { fault, node } => {
                 self.inject_triggered(fault, node);
                 Ok(())

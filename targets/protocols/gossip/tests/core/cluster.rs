@@ -5,16 +5,16 @@ use splitbrain_gossip::known::{Known, Range};
 use splitbrain_gossip::message::{Change, Message, News, Record, Update};
 use splitbrain_gossip::{Gossip, ReadMode};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
-use splitbrain_service::{Answer, Command, Query};
-use splitbrain_stage::{Act, NoMachine, Node, Stage};
+use splitbrain_service::{Command, Query, Response};
+use splitbrain_stage::{NoMachine, Node, TestAdapter, TestCluster};
 
-type Cluster = Stage<GossipAct>;
+type Cluster = TestCluster<GossipAct>;
 
 pub(crate) struct GossipAct;
 
 /// Script commands specific to gossip.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Clients of the node add elements to the set.
     Add { node: Node, elements: Vec<i64> },
     /// Clients of the node add to the counter.
@@ -31,10 +31,10 @@ pub(crate) enum Order {
     Log(Node),
 }
 
-impl Act for GossipAct {
+impl TestAdapter for GossipAct {
     type Core = Gossip;
     type Machine = NoMachine;
-    type Order = Order;
+    type ScriptCommand = ScriptCommand;
 
     fn command(assignment: &str) -> Vec<u8> {
         let (key, value) = assignment.split_once('=').expect("an assignment");
@@ -47,13 +47,13 @@ impl Act for GossipAct {
     }
 
     fn result(result: &[u8]) -> String {
-        match Answer::decode(result).expect("the service's own answer") {
-            Answer::Value { value, version } => {
+        match Response::decode(result).expect("the service's own answer") {
+            Response::Value { value, version } => {
                 let value = value.map_or_else(|| "nil".to_owned(), |value| value.to_string());
                 format!("{value}@{}", version.0 >> 16)
             }
-            Answer::Written { version } => format!("written@{}", version.0 >> 16),
-            Answer::Steps(contents) => joined(contents.iter().map(|content| match content {
+            Response::Written { version } => format!("written@{}", version.0 >> 16),
+            Response::Steps(contents) => joined(contents.iter().map(|content| match content {
                 Content::Nothing => "ok".to_owned(),
                 Content::Number(number) => number.to_string(),
                 other => format!("{other:?}"),
@@ -83,30 +83,30 @@ impl Act for GossipAct {
         })
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &Order) {
+    fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
         let append = |element: &i64| Step::Append(only(Kind::Set), *element);
         let count = |delta: &i64| Step::Add(only(Kind::Counter), *delta);
         match order {
-            Order::Add { node, elements } => each(cluster, node.0, elements.iter().map(append)),
-            Order::Count { node, deltas } => each(cluster, node.0, deltas.iter().map(count)),
-            Order::Id(node) => each(cluster, node.0, [Step::Add(only(Kind::Ids), 1)]),
-            Order::Agree(node) => submit_unsupported(cluster, node.0),
-            Order::Log(node) => {
+            ScriptCommand::Add { node, elements } => each(cluster, node.0, elements.iter().map(append)),
+            ScriptCommand::Count { node, deltas } => each(cluster, node.0, deltas.iter().map(count)),
+            ScriptCommand::Id(node) => each(cluster, node.0, [Step::Add(only(Kind::Ids), 1)]),
+            ScriptCommand::Agree(node) => submit_unsupported(cluster, node.0),
+            ScriptCommand::Log(node) => {
                 let lines = cluster.synced(node.0).iter().map(|record| match record {
                     Record::Update(update) => format_update(update),
                     Record::Known(known) => format!("known {}", format_known(known)),
                 });
                 let lines: Vec<_> = lines.collect();
-                lines.into_iter().for_each(|line| cluster.tell(line));
+                lines.into_iter().for_each(|line| cluster.trace(line));
             }
-            Order::Held | Order::Known => {
+            ScriptCommand::Held | ScriptCommand::Known => {
                 for id in cluster.ids() {
                     let line = match cluster.core(id) {
                         None => "down".to_owned(),
-                        Some(core) if matches!(order, Order::Known) => format_known(core.known()),
+                        Some(core) if matches!(order, ScriptCommand::Known) => format_known(core.known()),
                         Some(core) => held(core),
                     };
-                    cluster.tell(format!("{id}: {line}"));
+                    cluster.trace(format!("{id}: {line}"));
                 }
             }
         }
@@ -143,7 +143,7 @@ fn submit_unsupported(cluster: &mut Cluster, node: NodeId) {
         cluster.propose(node, vec![command.encode()]);
     }
     let query = Query::Steps(vec![Step::Read(only(Kind::Account))]);
-    cluster.ask(node, ReadMode::Local, query.encode());
+    cluster.query(node, ReadMode::Local, query.encode());
 }
 
 fn held(core: &Gossip) -> String {

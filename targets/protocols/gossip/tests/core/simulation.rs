@@ -9,7 +9,7 @@ use std::fmt::Debug;
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Next, SimConfig, simulate};
 use splitbrain_gossip::{Gossip, MUTANTS, Mutant, Options, ReadMode};
 use splitbrain_service::objects::{Content, Kind, Object, Step};
-use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_service::{Command, Query, Registers, Response};
 use splitbrain_stage::simulation::{assert_detected, cases};
 
 const NODES: u16 = 5;
@@ -60,7 +60,7 @@ struct Workload {
     indeterminate: i64,
     ids: BTreeSet<i64>,
     /// The first result of each final read.
-    last: BTreeMap<usize, Answer>,
+    last: BTreeMap<usize, Response>,
     violations: Vec<String>,
 }
 
@@ -88,15 +88,15 @@ impl Workload {
         *observed = version.max(*observed);
     }
 
-    fn end(&mut self, thread: usize, op: Op, answer: &Answer) {
+    fn end(&mut self, thread: usize, op: Op, answer: &Response) {
         match (op, answer) {
-            (Op::Add(element), Answer::Steps(_)) => {
+            (Op::Add(element), Response::Steps(_)) => {
                 self.added.insert(element);
             }
-            (Op::Count, Answer::Steps(_)) => {
+            (Op::Count, Response::Steps(_)) => {
                 (self.counted, self.indeterminate) = (self.counted + 1, self.indeterminate - 1)
             }
-            (Op::Write(key), Answer::Written { version }) => {
+            (Op::Write(key), Response::Written { version }) => {
                 self.expect(
                     version.0 > self.floors[thread],
                     "a write has an older version than an earlier read",
@@ -104,15 +104,15 @@ impl Workload {
                 );
                 self.see(thread, key, version.0);
             }
-            (Op::Read(key), Answer::Value { version, .. }) => self.see(thread, key, version.0),
-            (Op::Id, Answer::Steps(contents)) => match contents[..] {
+            (Op::Read(key), Response::Value { version, .. }) => self.see(thread, key, version.0),
+            (Op::Id, Response::Steps(contents)) => match contents[..] {
                 [Content::Number(id)] => {
                     let is_new = self.ids.insert(id);
                     self.expect(is_new, "duplicate id", &id);
                 }
                 _ => self.expect(false, "no id", answer),
             },
-            (Op::Set | Op::Counter, Answer::Steps(_)) => {}
+            (Op::Set | Op::Counter, Response::Steps(_)) => {}
             _ => self.expect(false, "an answer to something else", answer),
         }
         if self.now_us >= END_US && LAST.get(self.read[thread]) == Some(&op) {
@@ -121,13 +121,13 @@ impl Workload {
     }
 
     /// Checks a final read: all nodes agree, and no acknowledged update is lost.
-    fn end_last(&mut self, thread: usize, answer: &Answer) {
+    fn end_last(&mut self, thread: usize, answer: &Response) {
         let place = self.read[thread];
         self.read[thread] += 1;
         let first = self.last.entry(place).or_insert_with(|| answer.clone()).clone();
         self.expect(first == *answer, "nodes differ in the end", &(&first, answer));
         match answer {
-            Answer::Steps(contents) => match &contents[..] {
+            Response::Steps(contents) => match &contents[..] {
                 [Content::List(set)] => {
                     let set: BTreeSet<i64> = set.iter().copied().collect();
                     let lost: Vec<i64> = self.added.difference(&set).copied().collect();
@@ -139,7 +139,7 @@ impl Workload {
                 }
                 _ => self.expect(false, "neither a set nor a counter", answer),
             },
-            _ => self.expect(matches!(answer, Answer::Value { .. }), "no register", answer),
+            _ => self.expect(matches!(answer, Response::Value { .. }), "no register", answer),
         }
     }
 }
@@ -158,7 +158,7 @@ impl Clients<ReadMode> for Workload {
         match self.now_us {
             _ if self.read[thread] == LAST.len() => Next::Never,
             QUIET_US..END_US => Next::At(END_US),
-            _ => Next::AfterAPause,
+            _ => Next::AfterThinkTime,
         }
     }
 
@@ -213,7 +213,7 @@ impl Clients<ReadMode> for Workload {
         self.now_us = now_us;
         let op = self.pending[thread].take().expect("a pending operation");
         if let ClientOutcome::Result { result, .. } = outcome {
-            let answer = Answer::decode(&result).expect("the service's own answer");
+            let answer = Response::decode(&result).expect("the service's own answer");
             self.end(thread, op, &answer);
         }
     }
@@ -238,7 +238,7 @@ fn run(seed: u64, mutant: Option<Mutant>) -> (Vec<String>, u64) {
     let outcome = simulate::<Gossip, _, _>(seed, &config, options, &Registers::new(), &mut workload);
     let failure = outcome.failure.map(|failure| format!("{failure:?}"));
     workload.violations.extend(failure);
-    (workload.violations, outcome.stats.answers)
+    (workload.violations, outcome.stats.responses)
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn every_mutant_is_detected() {
         (Mutant::ClockNotAdvanced, 0),
         (Mutant::LastArrivalWins, 1),
         (Mutant::RewriteLosesElement, 2),
-        (Mutant::IdsBeginAnew, 1),
+        (Mutant::IdsRestart, 1),
     ];
     assert_eq!(pinned.len(), MUTANTS.len(), "pin a seed for the new mutant");
     assert_detected(&pinned, |mutant, seed| !run(seed, Some(mutant)).0.is_empty());

@@ -7,28 +7,28 @@ use splitbrain_consensus::{NodeId, Version};
 use splitbrain_parallel_raft::message::{Entry, Index, Message, Record};
 use splitbrain_parallel_raft::{Mutant, Options, ParallelRaft};
 pub(crate) use splitbrain_stage::n;
-use splitbrain_stage::{Act, Node, Stage, Which};
+use splitbrain_stage::{MessageFilter, Node, TestAdapter, TestCluster};
 
 use crate::cells::{Cells, keys_of};
 use crate::trace;
 
-pub(crate) type Cluster = Stage<ParallelRaftAct>;
+pub(crate) type Cluster = TestCluster<ParallelRaftAct>;
 
 pub(crate) struct ParallelRaftAct;
 
 /// Script commands specific to ParallelRaft.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Expires this node's election timeout and delivers all messages.
     Elect(Node),
     /// Prints the durable log of every node.
     Log,
 }
 
-impl Act for ParallelRaftAct {
+impl TestAdapter for ParallelRaftAct {
     type Core = ParallelRaft;
     type Machine = Cells;
-    type Order = Order;
+    type ScriptCommand = ScriptCommand;
 
     fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
         let mut options = options(mutant.map(str::parse).transpose()?);
@@ -42,19 +42,19 @@ impl Act for ParallelRaftAct {
         trace::message(message)
     }
 
-    fn place(version: Version) -> String {
+    fn format_position(version: Version) -> String {
         format!("index {}", version.0)
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &Order) {
+    fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
         match order {
-            Order::Elect(node) => elect(cluster, node.0),
-            Order::Log => {
+            ScriptCommand::Elect(node) => elect(cluster, node.0),
+            ScriptCommand::Log => {
                 for id in cluster.ids() {
                     let held = on_disk(cluster, id);
                     let held = held.iter().map(|(index, entry)| (*index, entry));
                     let line = format!("{id}: {}", trace::list(held));
-                    cluster.tell(line);
+                    cluster.trace(line);
                 }
             }
         }
@@ -64,8 +64,8 @@ impl Act for ParallelRaftAct {
 /// The default options, with an optional mutant.
 pub(crate) fn options(mutant: Option<Mutant>) -> Options {
     Options {
-        command_concerns: keys_of,
-        query_concerns: keys_of,
+        command_keys: keys_of,
+        query_keys: keys_of,
         mutant,
         ..Options::default()
     }
@@ -90,7 +90,7 @@ pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
         cluster.pass_ms(timeout_ms, other);
     }
     cluster.time_out(id);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
 }
 
 /// The node's durable entries after its snapshot.

@@ -2,10 +2,10 @@
 //! `cargo test -p splitbrain-parallel-raft --test core latency -- --nocapture`.
 
 use splitbrain_consensus::sim::{
-    Chance, ClientOutcome, ClientRequest, Clients, ClockStart, NetworkConditions, Script, SimConfig,
-    Simulated, play,
+    ClientOutcome, ClientRequest, Clients, ClockStart, NetworkConditions, RandomSource, Script, SimConfig,
+    Simulated, replay,
 };
-use splitbrain_service::{Command, Query, Registers, command_concerns, query_concerns};
+use splitbrain_service::{Command, Query, Registers, command_keys, query_keys};
 
 const NODES: u16 = 3;
 const CLIENTS: usize = 30;
@@ -67,7 +67,7 @@ fn latency_us<P: Simulated>(
         sync_us_max: 300,
         clocks: vec![
             ClockStart {
-                shown_us: 0,
+                offset_us: 0,
                 rate_ppm: 1_000_000,
             };
             NODES.into()
@@ -75,7 +75,7 @@ fn latency_us<P: Simulated>(
         slow_leaders: false,
         faults: Vec::new(),
         heal_us: LASTS_US,
-        chance: Chance { tape: None, seed: 1 },
+        random_source: RandomSource { tape: None, seed: 1 },
     };
     let config = SimConfig {
         nodes: NODES,
@@ -89,7 +89,7 @@ fn latency_us<P: Simulated>(
         latencies_us: Vec::new(),
     };
     let blank = Registers::new().overtaken(overtakes);
-    let outcome = play::<P, _, _>(&script, &config, options, &blank, &mut clients);
+    let outcome = replay::<P, _, _>(&script, &config, options, &blank, &mut clients);
     assert_eq!(outcome.failure, None, "{name}");
     let mut all = clients.latencies_us;
     all.sort_unstable();
@@ -109,8 +109,8 @@ fn the_median_is_lower_than_in_raft_and_the_tail_no_worse_by_much() {
         let raft = splitbrain_raft::Options::default();
         let raft = latency_us::<splitbrain_raft::Raft>("raft", raft, "log", late_ppm, false);
         let parallel = splitbrain_parallel_raft::Options {
-            command_concerns,
-            query_concerns,
+            command_keys,
+            query_keys,
             ..splitbrain_parallel_raft::Options::default()
         };
         let parallel = latency_us::<splitbrain_parallel_raft::ParallelRaft>(

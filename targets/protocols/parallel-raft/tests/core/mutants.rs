@@ -2,7 +2,7 @@
 
 use splitbrain_parallel_raft::message::{Index, Record};
 use splitbrain_parallel_raft::{MUTANTS, Mutant, ReadMode};
-use splitbrain_stage::{Answer, Which, text};
+use splitbrain_stage::{MessageFilter, Response, text};
 
 use crate::cluster::{Cluster, elect, led, n, options};
 
@@ -29,11 +29,11 @@ fn scenario(mutant: Mutant) -> Scenario {
 
 #[test]
 fn scenarios_fail_only_with_their_mutant() {
-    splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
+    splitbrain_stage::assert_scenarios_expose_mutants(MUTANTS, scenario);
 }
 
-fn between(from: u16, to: u16) -> Which {
-    Which::between(n(from), n(to))
+fn between(from: u16, to: u16) -> MessageFilter {
+    MessageFilter::between(n(from), n(to))
 }
 
 /// A client of `n1` writes, and `n3` never gets the entry.
@@ -43,12 +43,12 @@ fn write_past_n3(cluster: &mut Cluster, assignment: &str) {
     cluster.deliver(&between(1, 2));
     cluster.deliver(&between(2, 1));
     assert_eq!(cluster.result(write), "ok");
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
 }
 
 fn write(cluster: &mut Cluster, assignment: &str) {
     let write = cluster.write(n(1), assignment);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
 }
 
@@ -59,7 +59,7 @@ fn two_leaders_in_one_term(mutant: Option<Mutant>) -> bool {
         cluster.time_out(id);
     }
     for kind in ["PreVote", "PreVoteGranted"] {
-        cluster.deliver(&Which::of_kind(kind));
+        cluster.deliver(&MessageFilter::of_kind(kind));
     }
     cluster.deliver(&between(1, 2));
     cluster.restart(n(2));
@@ -72,11 +72,11 @@ fn two_leaders_in_one_term(mutant: Option<Mutant>) -> bool {
 /// The disks are slow, and the power fails everywhere.
 fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
-    cluster.sync_by_hand = true;
+    cluster.manual_sync = true;
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     let answered = cluster.answer(write).is_some();
-    cluster.sync_by_hand = false;
+    cluster.manual_sync = false;
     for id in cluster.ids() {
         cluster.restart(id);
     }
@@ -91,8 +91,8 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     cluster.partition(&[n(1), n(2)]);
     elect(&mut cluster, n(3));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(3), "x=3")];
-    cluster.deliver(&Which::default());
-    let ok = Answer::Result("ok".into());
+    cluster.deliver(&MessageFilter::default());
+    let ok = Response::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
@@ -149,9 +149,9 @@ fn ghost_applied_after_what_replaced_it(mutant: Option<Mutant>) -> bool {
     cluster.write(n(1), "x=ghost");
     elect(&mut cluster, n(3));
     cluster.write(n(3), "y=1");
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     let write = cluster.write(n(3), "x=2");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
     cluster.crash(n(3), 0);
     cluster.heal();
@@ -186,18 +186,18 @@ fn stale_read_at_a_deposed_leader(mutant: Option<Mutant>) -> bool {
     cluster.partition(&[n(1)]);
     elect(&mut cluster, n(3));
     let write = cluster.write(n(3), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
     let read = cluster.read(n(1), ReadMode::ReadIndex, "x");
-    cluster.answer(read) == Some(&Answer::Result("x=none".into()))
+    cluster.answer(read) == Some(&Response::Result("x=none".into()))
 }
 
 fn stale_read_behind_a_hole(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant, &[]);
     write_past_n3(&mut cluster, "x=1");
     let read = cluster.read(n(3), ReadMode::ReadIndex, "x");
-    cluster.deliver(&Which::default());
-    cluster.answer(read) == Some(&Answer::Result("x=none".into()))
+    cluster.deliver(&MessageFilter::default());
+    cluster.answer(read) == Some(&Response::Result("x=none".into()))
 }
 
 fn non_monotonic_read_after_restart(mutant: Option<Mutant>) -> bool {
@@ -207,5 +207,5 @@ fn non_monotonic_read_after_restart(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.result(before), "x=1@1");
     cluster.restart(n(3));
     let after = cluster.read(n(3), ReadMode::Local, "x");
-    cluster.answer(after) == Some(&Answer::Result("x=none".into()))
+    cluster.answer(after) == Some(&Response::Result("x=none".into()))
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use splitbrain_consensus::NodeId;
 use splitbrain_parallel_raft::ReadMode;
-use splitbrain_stage::{Answer, Calm, Weather, weather};
+use splitbrain_stage::{RandomStep, RecoveryLimits, Response, random_step};
 
 use crate::cluster::{Cluster, led};
 
@@ -18,7 +18,7 @@ const RETRY_ROUNDS: u32 = 50;
 /// A step of a randomized test.
 #[derive(Clone, Debug, Copy)]
 enum TestStep {
-    Weather(Weather),
+    RandomStep(RandomStep),
     Write(NodeId),
     /// A write of two keys at once.
     WriteBoth(NodeId),
@@ -29,7 +29,7 @@ fn test_step() -> impl Strategy<Value = TestStep> {
     let node = || (1_u16..=3).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(3).prop_map(TestStep::Weather),
+        177 => random_step(3).prop_map(TestStep::RandomStep),
         14 => node().prop_map(TestStep::Write),
         4 => node().prop_map(TestStep::WriteBoth),
         10 => (node(), mode).prop_map(|(id, mode)| TestStep::Read(id, mode)),
@@ -56,7 +56,7 @@ impl FaultTest {
                 ("message-entries-max", "2"),
             ],
         );
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         Self {
             cluster,
             observed: BTreeMap::new(),
@@ -67,7 +67,7 @@ impl FaultTest {
     fn step(&mut self, test_step: TestStep) {
         let cluster = &mut self.cluster;
         match test_step {
-            TestStep::Weather(weather) => cluster.suffer(weather),
+            TestStep::RandomStep(random_step) => cluster.apply_step(random_step),
             TestStep::Write(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
@@ -78,13 +78,13 @@ impl FaultTest {
             }
             TestStep::Read(id, mode) => self.read(id, mode),
         }
-        self.cluster.take_story();
+        self.cluster.take_trace();
     }
 
     fn read(&mut self, id: NodeId, mode: ReadMode) {
         let key = self.writes % 3;
         let request = self.cluster.read(id, mode, &format!("k{key}"));
-        if let (ReadMode::Local, Some(Answer::Result(answer))) = (mode, self.cluster.answer(request)) {
+        if let (ReadMode::Local, Some(Response::Result(answer))) = (mode, self.cluster.answer(request)) {
             let version = answer
                 .split_once('@')
                 .map_or(0, |(_, version)| version.parse().expect("a version"));
@@ -98,11 +98,11 @@ impl FaultTest {
 
     /// Stops the faults and asserts that the cluster recovers.
     fn assert_recovers(mut self) {
-        let calm = Calm {
+        let calm = RecoveryLimits {
             until_served: 200,
             until_equal: 20,
         };
-        self.cluster.calm_down(calm, |cluster, round, is_idle| {
+        self.cluster.assert_recovers(calm, |cluster, round, is_idle| {
             let leader = cluster.ids().into_iter().find(|id| cluster.leads(*id));
             leader.filter(|_| is_idle || round % RETRY_ROUNDS == 0)
         });

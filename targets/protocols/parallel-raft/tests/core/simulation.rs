@@ -2,7 +2,7 @@
 
 use splitbrain_consensus::sim::{Outcome, SimConfig, simulate};
 use splitbrain_parallel_raft::{MUTANTS, Mutant, Options, ParallelRaft, ReadMode};
-use splitbrain_service::{Registers, command_concerns, query_concerns};
+use splitbrain_service::{Registers, command_keys, query_keys};
 use splitbrain_stage::simulation::{
     RegisterClients, assert_clean, assert_detected, assert_deterministic, assert_stable_without_faults,
 };
@@ -12,8 +12,8 @@ fn run(seed: u64, config: &SimConfig, options: &Options) -> Outcome {
         snapshot_threshold_entries: 100,
         snapshot_trailing_entries: 10,
         message_entries_max: 1,
-        command_concerns,
-        query_concerns,
+        command_keys,
+        query_keys,
         ..options.clone()
     };
     let mut clients = RegisterClients::new(&ReadMode::ALL);

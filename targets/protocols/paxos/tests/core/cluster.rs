@@ -7,11 +7,11 @@ use splitbrain_consensus::{Incarnation, NodeId, RequestId, Status, Version};
 use splitbrain_paxos::message::{Message, Record, Slot, Value, Vote};
 use splitbrain_paxos::{Ballot, Mutant, Options, Paxos};
 pub(crate) use splitbrain_stage::n;
-use splitbrain_stage::{Act, Names, Node, Stage, Which};
+use splitbrain_stage::{MessageFilter, Node, TestAdapter, TestCluster, TextStore};
 
 use crate::story;
 
-pub(crate) type Cluster = Stage<PaxosAct>;
+pub(crate) type Cluster = TestCluster<PaxosAct>;
 
 pub(crate) struct PaxosAct;
 
@@ -36,7 +36,7 @@ impl FromStr for Accepted {
 
 /// The script commands that are specific to Paxos.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Restarts a node from a disk with these records: `disk n1 promised=2 1@1 3@2`.
     Disk {
         node: Node,
@@ -51,26 +51,26 @@ pub(crate) enum Order {
     Log,
 }
 
-impl Act for PaxosAct {
+impl TestAdapter for PaxosAct {
     type Core = Paxos;
-    type Machine = Names;
-    type Order = Order;
+    type Machine = TextStore;
+    type ScriptCommand = ScriptCommand;
 
     fn message(message: &Message) -> Option<String> {
         story::message(message)
     }
 
-    fn place(version: Version) -> String {
+    fn format_position(version: Version) -> String {
         format!("slot {}", version.0)
     }
 
-    fn stance(status: &Status) -> String {
-        story::stance(status)
+    fn format_role(status: &Status) -> String {
+        story::format_role(status)
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &Order) {
+    fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
         match order {
-            Order::Disk {
+            ScriptCommand::Disk {
                 node,
                 accepted,
                 promised,
@@ -81,11 +81,11 @@ impl Act for PaxosAct {
                     .collect();
                 start_with(cluster, node.0, *promised, &accepted);
             }
-            Order::Elect(node) => elect(cluster, node.0),
-            Order::Log => {
+            ScriptCommand::Elect(node) => elect(cluster, node.0),
+            ScriptCommand::Log => {
                 for id in cluster.ids() {
                     let line = format!("{id}: {}", story::list(&on_disk(cluster, id)));
-                    cluster.tell(line);
+                    cluster.trace(line);
                 }
             }
         }
@@ -105,12 +105,12 @@ pub(crate) fn led(mutant: Option<Mutant>) -> Cluster {
 
 /// Lets the other nodes lose contact with the leader, times out this node, and delivers all messages.
 pub(crate) fn elect(cluster: &mut Cluster, id: NodeId) {
-    let patience_ms = cluster.options().patience_us / 1_000;
+    let patience_ms = cluster.options().election_timeout_us / 1_000;
     for other in cluster.ids() {
         cluster.pass_ms(patience_ms, other);
     }
     cluster.time_out(id);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
 }
 
 /// The accepted proposals on the node's disk, after its snapshot.

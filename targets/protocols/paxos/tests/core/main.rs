@@ -1,5 +1,5 @@
 //! Black-box tests of the Paxos core: golden scripts, a scenario for every mutant, and property tests under
-//! random faults. They drive cores through `Protocol`, mostly on a [`splitbrain_stage::Stage`] whose clocks,
+//! random faults. They drive cores through `Protocol`, mostly on a [`splitbrain_stage::TestCluster`] whose clocks,
 //! network and disks advance only on command.
 
 mod cluster;

@@ -1,7 +1,7 @@
 //! For each mutant, a scenario in which it causes its anomaly and the unmodified core does not.
 
 use splitbrain_paxos::{MUTANTS, Mutant, Options, ReadMode};
-use splitbrain_stage::{Answer, Which};
+use splitbrain_stage::{MessageFilter, Response};
 
 use crate::cluster::{Cluster, elect, led, n, on_disk, start_with};
 
@@ -29,7 +29,7 @@ fn scenario(mutant: Mutant) -> Scenario {
 
 #[test]
 fn every_mutant_causes_an_anomaly_that_the_unmodified_core_avoids() {
-    splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
+    splitbrain_stage::assert_scenarios_expose_mutants(MUTANTS, scenario);
 }
 
 fn with(members: u16, mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster {
@@ -43,8 +43,8 @@ fn with(members: u16, mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Clus
     Cluster::new(members, 0, options)
 }
 
-fn between(from: u16, to: u16) -> Which {
-    Which::between(n(from), n(to))
+fn between(from: u16, to: u16) -> MessageFilter {
+    MessageFilter::between(n(from), n(to))
 }
 
 /// `n2` promises a higher ballot to `n3`, which then stalls. `n2` optionally restarts, and `n1` proposes in
@@ -53,12 +53,12 @@ fn accepted_below_a_promise(mutant: Option<Mutant>, restarts: bool) -> bool {
     let mut cluster = led(mutant);
     cluster.partition(&[n(1)]);
     cluster.advance_ms(200, &[n(2)]);
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     cluster.time_out(n(3));
     for kind in ["Suspect", "Concur", "Prepare"] {
-        cluster.deliver(&Which::of_kind(kind));
+        cluster.deliver(&MessageFilter::of_kind(kind));
     }
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     if restarts {
         cluster.restart(n(2));
     }
@@ -79,7 +79,7 @@ fn value_accepted_below_a_promise(mutant: Option<Mutant>) -> bool {
 fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
     for id in cluster.ids() {
         cluster.restart(id);
@@ -91,11 +91,11 @@ fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
 /// The disks are slow, and the power fails everywhere.
 fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
-    cluster.sync_by_hand = true;
+    cluster.manual_sync = true;
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     let answered = cluster.answer(write).is_some();
-    cluster.sync_by_hand = false;
+    cluster.manual_sync = false;
     for id in cluster.ids() {
         cluster.restart(id);
     }
@@ -110,7 +110,7 @@ fn two_leaders_in_one_ballot(mutant: Option<Mutant>) -> bool {
         cluster.time_out(id);
     }
     for kind in ["Suspect", "Concur"] {
-        cluster.deliver(&Which::of_kind(kind));
+        cluster.deliver(&MessageFilter::of_kind(kind));
     }
     for (from, to) in [(1, 2), (2, 1), (3, 2), (2, 3)] {
         cluster.deliver(&between(from, to));
@@ -125,7 +125,7 @@ fn chosen_write_replaced_by_the_next_leader(mutant: Option<Mutant>) -> bool {
     cluster.deliver(&between(1, 2));
     cluster.deliver(&between(2, 1));
     assert_eq!(cluster.result(write), "ok");
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     cluster.crash(n(1), 0);
     elect(&mut cluster, n(3));
     cluster.leads(n(3)) && cluster.state(n(3)).is_empty()
@@ -146,7 +146,7 @@ fn nothing_is_applied_behind_a_gap(mutant: Option<Mutant>) -> bool {
     start_with(&mut cluster, n(1), 1, &[(2, 1)]);
     elect(&mut cluster, n(1));
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert!(cluster.leads(n(1)));
     cluster.answer(write).is_none()
 }
@@ -158,8 +158,8 @@ fn two_halves_that_both_decide(mutant: Option<Mutant>) -> bool {
     cluster.partition(&[n(1), n(2)]);
     elect(&mut cluster, n(3));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(3), "x=3")];
-    cluster.deliver(&Which::default());
-    let ok = Answer::Result("ok".into());
+    cluster.deliver(&MessageFilter::default());
+    let ok = Response::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
@@ -177,10 +177,10 @@ fn learner_takes_its_own_value_for_the_chosen_one(mutant: Option<Mutant>) -> boo
     cluster.partition(&[n(3)]);
     elect(&mut cluster, n(1));
     cluster.write(n(1), "v=chosen");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     cluster.heal();
     cluster.time_out(n(1));
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     cluster.state(n(3)) != "v=chosen"
 }
 
@@ -189,22 +189,22 @@ fn slots_applied_in_another_order(mutant: Option<Mutant>) -> bool {
     let mut cluster = with(3, mutant, &[("message-slots-max", "1")]);
     elect(&mut cluster, n(1));
     cluster.write_all(n(1), &["x=1", "x=2"]);
-    let first = Which {
+    let first = MessageFilter {
         count: Some(1),
         ..between(1, 2)
     };
     cluster.deliver(&first);
     let accepted = cluster
-        .on_their_way()
+        .in_flight()
         .iter()
         .rposition(|envelope| envelope.from == n(2));
     let late = cluster
-        .on_their_way()
+        .in_flight()
         .remove(accepted.expect("n2 has accepted"))
         .expect("it is there");
     cluster.deliver(&first);
     cluster.deliver(&between(2, 1));
-    cluster.hand_over(late);
+    cluster.deliver_envelope(late);
     cluster.state(n(1)) == "x=1"
 }
 
@@ -218,7 +218,7 @@ fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
     elect(&mut cluster, n(1));
     for command in ["x=1", "y=2"] {
         cluster.write(n(1), command);
-        cluster.deliver(&Which::default());
+        cluster.deliver(&MessageFilter::default());
     }
     assert_eq!(cluster.state(n(1)), "x=1 y=2");
     cluster.restart(n(1));
@@ -228,10 +228,10 @@ fn write_lost_between_snapshot_and_log(mutant: Option<Mutant>) -> bool {
 fn non_monotonic_local_read(mutant: Option<Mutant>) -> bool {
     let mut cluster = led(mutant);
     cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     let before = cluster.read(n(3), ReadMode::Local, "x");
     assert_eq!(cluster.result(before), "x=1");
     cluster.restart(n(3));
     let after = cluster.read(n(3), ReadMode::Local, "x");
-    cluster.answer(after) == Some(&Answer::Result("x=none".into()))
+    cluster.answer(after) == Some(&Response::Result("x=none".into()))
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use splitbrain_consensus::{NodeId, Version};
 use splitbrain_paxos::{Options, ReadMode};
-use splitbrain_stage::{Answer, Calm, Weather, weather};
+use splitbrain_stage::{RandomStep, RecoveryLimits, Response, random_step};
 
 use crate::cluster::{Cluster, elect, n};
 
@@ -19,7 +19,7 @@ const RETRY_AFTER_ROUNDS: u32 = 50;
 /// A randomly generated step.
 #[derive(Clone, Debug, Copy)]
 enum Action {
-    Weather(Weather),
+    RandomStep(RandomStep),
     Write(NodeId),
     Read(NodeId, ReadMode),
 }
@@ -28,7 +28,7 @@ fn action() -> impl Strategy<Value = Action> {
     let node = || (1_u16..=3).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(3).prop_map(Action::Weather),
+        177 => random_step(3).prop_map(Action::RandomStep),
         14 => node().prop_map(Action::Write),
         10 => (node(), mode).prop_map(|(id, mode)| Action::Read(id, mode)),
     ]
@@ -57,7 +57,7 @@ impl FaultTest {
         }
         let mut cluster = Cluster::new(3, 0, options);
         elect(&mut cluster, n(1));
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         Self {
             cluster,
             shown: BTreeMap::new(),
@@ -68,19 +68,19 @@ impl FaultTest {
     fn apply(&mut self, action: Action) {
         let cluster = &mut self.cluster;
         match action {
-            Action::Weather(weather) => cluster.suffer(weather),
+            Action::RandomStep(random_step) => cluster.apply_step(random_step),
             Action::Write(id) => {
                 self.writes += 1;
                 cluster.write(id, &format!("k{}={}", self.writes % 3, self.writes));
             }
             Action::Read(id, mode) => self.read(id, mode),
         }
-        self.cluster.take_story();
+        self.cluster.take_trace();
     }
 
     fn read(&mut self, id: NodeId, mode: ReadMode) {
         let request = self.cluster.read(id, mode, "k1");
-        let answered = matches!(self.cluster.answer(request), Some(Answer::Result(_)));
+        let answered = matches!(self.cluster.answer(request), Some(Response::Result(_)));
         if mode == ReadMode::Local && answered {
             let applied = self.cluster.status(id).applied;
             let before = self.shown.insert(id, applied).unwrap_or_default();
@@ -90,11 +90,11 @@ impl FaultTest {
 
     /// Heals all faults.
     fn recovers(mut self) {
-        let calm = Calm {
+        let calm = RecoveryLimits {
             until_served: 200,
             until_equal: 20,
         };
-        self.cluster.calm_down(calm, |cluster, round, is_idle| {
+        self.cluster.assert_recovers(calm, |cluster, round, is_idle| {
             let leader = cluster.ids().into_iter().find(|id| cluster.leads(*id));
             leader.filter(|_| is_idle || round % RETRY_AFTER_ROUNDS == 0)
         });

@@ -1,7 +1,7 @@
 //! Recovery from lost messages.
 
 use splitbrain_paxos::Options;
-use splitbrain_stage::Which;
+use splitbrain_stage::MessageFilter;
 
 use crate::cluster::{Cluster, elect, n};
 
@@ -14,8 +14,8 @@ fn all_lost_proposals_are_retransmitted_with_one_heartbeat() {
     let mut cluster = Cluster::new(3, 0, options);
     elect(&mut cluster, n(1));
     cluster.write_all(n(1), &["a=1", "b=2", "c=3"]);
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     cluster.advance_ms(100, &[n(1)]);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.state(n(1)), "a=1 b=2 c=3");
 }

@@ -56,8 +56,8 @@ fn dueling_proposers_are_slower_but_safe() {
         let outcome = run(seed, &config, &rivals);
         let is_kept = matches!(outcome.failure, None | Some(Failure::Stuck(_)));
         assert!(is_kept, "seed {seed}: {:?}", outcome.failure);
-        answers[0] += outcome.stats.answers;
-        answers[1] += run(seed, &config, &Options::default()).stats.answers;
+        answers[0] += outcome.stats.responses;
+        answers[1] += run(seed, &config, &Options::default()).stats.responses;
     }
     assert!(answers[0] < answers[1], "rivals were served {answers:?}");
 }

@@ -97,7 +97,7 @@ pub(crate) fn list(votes: &[(Slot, Vote)]) -> String {
 }
 
 /// A node's role, such as `leader of b1`.
-pub(crate) fn stance(status: &Status) -> String {
+pub(crate) fn format_role(status: &Status) -> String {
     let ballot = ballot(Ballot(status.term));
     match (status.role, status.leader) {
         (Role::Leader, _) => format!("leader of {ballot}"),

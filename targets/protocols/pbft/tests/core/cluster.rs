@@ -4,17 +4,17 @@ use splitbrain_consensus::{NodeId, Status};
 use splitbrain_pbft::message::{Message, Op, Request, Value};
 use splitbrain_pbft::{Mutant, Options, Pbft};
 pub(crate) use splitbrain_stage::n;
-use splitbrain_stage::{Act, Names, Node, Stage, Which};
+use splitbrain_stage::{MessageFilter, Node, TestAdapter, TestCluster, TextStore};
 
 use crate::trace;
 
-pub(crate) type Cluster = Stage<PbftAct>;
+pub(crate) type Cluster = TestCluster<PbftAct>;
 
 pub(crate) struct PbftAct;
 
 /// Script commands specific to PBFT.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Replaces the values of in-flight pre-prepares: `forge n1 n3 says="x=9"`. `null` is the null request.
     Forge {
         from: Node,
@@ -24,28 +24,28 @@ pub(crate) enum Order {
     },
 }
 
-impl Act for PbftAct {
+impl TestAdapter for PbftAct {
     type Core = Pbft;
-    type Machine = Names;
-    type Order = Order;
+    type Machine = TextStore;
+    type ScriptCommand = ScriptCommand;
 
     fn message(message: &Message) -> Option<String> {
         trace::message(message)
     }
 
-    fn stance(status: &Status) -> String {
-        trace::stance(status)
+    fn format_role(status: &Status) -> String {
+        trace::format_role(status)
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &Order) {
-        let Order::Forge { from, to, says } = order;
+    fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
+        let ScriptCommand::Forge { from, to, says } = order;
         forge(cluster, from.0, to.0, says);
     }
 }
 
 /// Replaces the values of the pre-prepares in flight from one node to another.
 pub(crate) fn forge(cluster: &mut Cluster, from: NodeId, to: NodeId, instead: &str) {
-    let in_flight = cluster.on_their_way().iter_mut();
+    let in_flight = cluster.in_flight().iter_mut();
     for envelope in in_flight.filter(|envelope| (envelope.from, envelope.to) == (from, to)) {
         let Message::PrePrepare { values, .. } = &mut envelope.message else {
             continue;
@@ -72,6 +72,6 @@ pub(crate) fn four(mutant: Option<Mutant>, settings: &[(&str, &str)]) -> Cluster
         options.set(name, value).expect("a known option");
     }
     let mut cluster = Cluster::new(4, 0, options);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     cluster
 }

@@ -11,7 +11,7 @@ fn view_change_messages_are_resent_to_a_replica_that_lost_them() {
     cluster.deliver_all();
     cluster.crash(n(1), 0);
     cluster.write_all(n(2), &["a=1"]);
-    cluster.sync_by_hand = true;
+    cluster.manual_sync = true;
     let forgetful = n(3);
     let sync_others = |cluster: &mut Cluster| {
         let others = [n(2), n(4), n(5)].into_iter();
@@ -27,7 +27,7 @@ fn view_change_messages_are_resent_to_a_replica_that_lost_them() {
     cluster.restart(forgetful);
     assert_eq!(cluster.status(forgetful).term, 1, "the view was not durable");
     sync_others(&mut cluster);
-    cluster.sync_by_hand = false;
+    cluster.manual_sync = false;
     cluster.run_ms(5_000);
     assert!(cluster.leader().is_some(), "four of five nodes can go on");
     assert_eq!(cluster.state(forgetful), "a=1");

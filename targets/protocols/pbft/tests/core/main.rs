@@ -1,6 +1,6 @@
 //! Black-box tests of the core: golden scripts, mutant scenarios and randomized fault injection. They drive complete
-//! cores through the `Protocol` trait, in a [`splitbrain_stage::Stage`] whose clocks, network and disks advance only on
-//! command.
+//! cores through the `Protocol` trait, in a [`splitbrain_stage::TestCluster`] whose clocks, network and disks advance
+//! only on command.
 
 mod cluster;
 mod golden;

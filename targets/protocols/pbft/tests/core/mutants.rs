@@ -2,7 +2,7 @@
 
 use splitbrain_pbft::message::Message;
 use splitbrain_pbft::{Mutant, ReadMode};
-use splitbrain_stage::{Answer, Which};
+use splitbrain_stage::{MessageFilter, Response};
 
 use crate::cluster::{Cluster, forge, four, n};
 
@@ -46,12 +46,12 @@ fn change_view(cluster: &mut Cluster) {
 fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::of_kind("Request"));
+    cluster.deliver(&MessageFilter::of_kind("Request"));
     forge(&mut cluster, n(1), n(2), "null");
-    cluster.deliver(&Which::of_kind("PrePrepare"));
+    cluster.deliver(&MessageFilter::of_kind("PrePrepare"));
     // `n1` echoes the vote of `n2`, as a traitor would.
     let is_of_2 = |message: &Message| matches!(message, Message::Prepare { .. });
-    let in_flight = cluster.on_their_way();
+    let in_flight = cluster.in_flight();
     let mut echo = in_flight
         .iter()
         .find(|envelope| envelope.from == n(2) && is_of_2(&envelope.message))
@@ -62,7 +62,7 @@ fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
         echo.message = Message::Commit { view, votes };
     }
     in_flight.push_front(echo);
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     let held = |id| cluster.status(id).committed.0 >= 1 && cluster.state(id).is_empty();
     held(n(2)) && cluster.state(n(3)) == "x=1"
 }
@@ -72,15 +72,15 @@ fn two_values_at_one_number(mutant: Option<Mutant>) -> bool {
 fn views_that_never_begin(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write_all(n(1), &["x=1", "y=2"]);
-    cluster.deliver(&Which::of_kind("Request"));
+    cluster.deliver(&MessageFilter::of_kind("Request"));
     forge(&mut cluster, n(1), n(2), "null");
-    for envelope in cluster.on_their_way() {
+    for envelope in cluster.in_flight() {
         if let (true, Message::PrePrepare { values, .. }) = (envelope.to == n(4), &mut envelope.message) {
             values.reverse();
         }
     }
-    cluster.deliver(&Which::of_kind("PrePrepare"));
-    cluster.lose(&Which::default());
+    cluster.deliver(&MessageFilter::of_kind("PrePrepare"));
+    cluster.lose(&MessageFilter::default());
     cluster.crash(n(1), 0);
     let write = cluster.write(n(2), "z=3");
     change_view(&mut cluster);
@@ -99,7 +99,7 @@ fn commit_by_duplicate_votes(mutant: Option<Mutant>) -> bool {
 fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     let write = cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
     for id in cluster.ids() {
         cluster.restart(id);
@@ -112,13 +112,13 @@ fn acknowledged_write_lost_when_all_restart(mutant: Option<Mutant>) -> bool {
 fn forged_reply_accepted(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     let read = cluster.read(n(3), ReadMode::ReadOnly, "x");
-    cluster.deliver(&Which::of_kind("Ask"));
-    for envelope in cluster.on_their_way() {
+    cluster.deliver(&MessageFilter::of_kind("Ask"));
+    for envelope in cluster.in_flight() {
         if let (true, Message::Reply { result, .. }) = (envelope.from == n(2), &mut envelope.message) {
             *result = b"x=lie".to_vec();
         }
     }
-    cluster.deliver(&Which::between(n(2), n(3)));
+    cluster.deliver(&MessageFilter::between(n(2), n(3)));
     cluster.answer(read).is_some()
 }
 
@@ -128,17 +128,17 @@ fn fabricated_write_executed(mutant: Option<Mutant>) -> bool {
     for to in [2, 3, 4] {
         forge(&mut cluster, n(1), n(to), "x=9");
     }
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     cluster.state(n(3)) == "x=9"
 }
 
 fn non_monotonic_read_after_restart(mutant: Option<Mutant>) -> bool {
     let mut cluster = four(mutant, &[]);
     cluster.write(n(1), "x=1");
-    cluster.deliver(&Which::default());
+    cluster.deliver(&MessageFilter::default());
     let before = cluster.read(n(3), ReadMode::Local, "x");
     assert_eq!(cluster.result(before), "x=1");
     cluster.restart(n(3));
     let after = cluster.read(n(3), ReadMode::Local, "x");
-    cluster.answer(after) == Some(&Answer::Result("x=none".into()))
+    cluster.answer(after) == Some(&Response::Result("x=none".into()))
 }

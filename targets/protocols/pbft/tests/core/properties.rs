@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use splitbrain_consensus::NodeId;
 use splitbrain_pbft::ReadMode;
-use splitbrain_stage::{Calm, Weather, weather};
+use splitbrain_stage::{RandomStep, RecoveryLimits, random_step};
 
 use crate::cluster::{Cluster, four};
 
@@ -15,7 +15,7 @@ const RETRY_ROUNDS: u32 = 100;
 /// A step of a randomized test.
 #[derive(Clone, Copy, Debug)]
 enum TestStep {
-    Weather(Weather),
+    RandomStep(RandomStep),
     /// Delivers a message, or drops it if `n1` sent it.
     Silence(Index),
     Write(NodeId),
@@ -27,7 +27,7 @@ fn test_step() -> impl Strategy<Value = TestStep> {
     let node = || (1_u16..=4).prop_map(NodeId);
     let mode = prop::sample::select(ReadMode::ALL.map(|(mode, _)| mode).to_vec());
     prop_oneof![
-        177 => weather(4).prop_map(TestStep::Weather),
+        177 => random_step(4).prop_map(TestStep::RandomStep),
         5 => index().prop_map(TestStep::Silence),
         14 => node().prop_map(TestStep::Write),
         10 => (node(), mode).prop_map(|(id, mode)| TestStep::Read(id, mode)),
@@ -49,17 +49,17 @@ impl FaultTest {
                 ("state-piece-bytes", "40"),
             ],
         );
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         Self { cluster, writes: 0 }
     }
 
     fn step(&mut self, test_step: TestStep) {
         let cluster = &mut self.cluster;
         match test_step {
-            TestStep::Weather(weather) => cluster.suffer(weather),
+            TestStep::RandomStep(random_step) => cluster.apply_step(random_step),
             TestStep::Silence(place) => {
                 if let Some(envelope) = cluster.take(place).filter(|envelope| envelope.from != NodeId(1)) {
-                    cluster.hand_over(envelope);
+                    cluster.deliver_envelope(envelope);
                 }
             }
             TestStep::Write(id) if cluster.core(id).is_some() => {
@@ -69,17 +69,17 @@ impl FaultTest {
             TestStep::Read(id, mode) if cluster.core(id).is_some() => drop(cluster.read(id, mode, "k1")),
             TestStep::Write(_) | TestStep::Read(..) => {}
         }
-        self.cluster.take_story();
+        self.cluster.take_trace();
     }
 
     /// Stops the faults and asserts that the cluster recovers.
     fn assert_recovers(mut self) {
-        let calm = Calm {
+        let calm = RecoveryLimits {
             until_served: 400,
             until_equal: 40,
         };
         let target = |_: &Cluster, round: u32, _| round.is_multiple_of(RETRY_ROUNDS).then_some(NodeId(2));
-        self.cluster.calm_down(calm, target);
+        self.cluster.assert_recovers(calm, target);
     }
 }
 

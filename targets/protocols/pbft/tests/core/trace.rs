@@ -87,7 +87,7 @@ fn report(change: &ViewChange) -> String {
 }
 
 /// Formats a node's role: `primary of v1`.
-pub(crate) fn stance(status: &Status) -> String {
+pub(crate) fn format_role(status: &Status) -> String {
     let view = view(View(status.term));
     match (status.role, status.leader) {
         (Role::Leader, _) => format!("primary of {view}"),

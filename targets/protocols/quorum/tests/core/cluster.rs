@@ -5,15 +5,15 @@ use std::error::Error;
 use splitbrain_consensus::Version;
 use splitbrain_quorum::message::{Cell, Message};
 use splitbrain_quorum::{Options, Quorum};
-use splitbrain_service::{Answer, Command, Query};
-use splitbrain_stage::{Act, NoMachine, NoOrder};
+use splitbrain_service::{Command, Query, Response};
+use splitbrain_stage::{NoMachine, NoScriptCommand, TestAdapter};
 
 pub(crate) struct QuorumAct;
 
-impl Act for QuorumAct {
+impl TestAdapter for QuorumAct {
     type Core = Quorum;
     type Machine = NoMachine;
-    type Order = NoOrder;
+    type ScriptCommand = NoScriptCommand;
 
     /// The setting `store=waro` makes it a store that writes all and reads one.
     fn options(mutant: Option<&str>, settings: &[(String, String)]) -> Result<Options, Box<dyn Error>> {
@@ -39,13 +39,13 @@ impl Act for QuorumAct {
     }
 
     fn result(result: &[u8]) -> String {
-        match Answer::decode(result).expect("an answer") {
-            Answer::Value { value: None, .. } => "nil".to_owned(),
-            Answer::Value {
+        match Response::decode(result).expect("an answer") {
+            Response::Value { value: None, .. } => "nil".to_owned(),
+            Response::Value {
                 value: Some(value),
                 version,
             } => format!("{value} at version {}", version.0),
-            Answer::Written {
+            Response::Written {
                 version: Version(version),
             } => format!("written as version {version}"),
             other => format!("{other:?}"),

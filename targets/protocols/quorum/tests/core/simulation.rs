@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, SimConfig, Simulated, simulate};
 use splitbrain_quorum::{MUTANTS, Mutant, Options, Quorum, ReadMode, Waro};
-use splitbrain_service::{Answer, Command, Query, Registers};
+use splitbrain_service::{Command, Query, Registers, Response};
 use splitbrain_stage::simulation::{assert_detected, cases};
 
 const THREADS: usize = 15;
@@ -82,9 +82,9 @@ impl Clients<ReadMode> for Recorder {
             return;
         };
         let (key, written, start) = self.open[thread];
-        let (value, version) = match Answer::decode(&result).expect("an answer") {
-            Answer::Written { version } => (written, version),
-            Answer::Value { value, version } => (value, version),
+        let (value, version) = match Response::decode(&result).expect("an answer") {
+            Response::Written { version } => (written, version),
+            Response::Value { value, version } => (value, version),
             other => panic!("{other:?} answers nothing that was asked"),
         };
         self.completed.push(Op {
@@ -175,7 +175,7 @@ fn options(seed: u64, mutant: Option<Mutant>) -> Options {
         n: (seed % 2 == 1).then_some(3),
         r: reads_one.then_some(1),
         w: reads_one.then_some(3),
-        repeat_after_us: 50_000,
+        retransmit_timeout_us: 50_000,
         compaction_threshold_records: 20,
         mutant,
         ..Options::default()
@@ -191,7 +191,7 @@ fn clean_stores_keep_what_each_read_mode_claims() {
         assert_eq!(found, None, "seed {seed}");
         answers += completed as u64;
         let waro = Options {
-            repeat_after_us: 50_000,
+            retransmit_timeout_us: 50_000,
             ..Options::write_all_read_one()
         };
         let (found, completed) = run::<Waro>(seed, nodes, waro, &[ReadMode::One]);

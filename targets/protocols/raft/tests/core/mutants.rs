@@ -2,7 +2,7 @@
 
 use splitbrain_consensus::{NodeId, Protocol};
 use splitbrain_raft::{MUTANTS, Mutant, Options, ReadMode};
-use splitbrain_stage::{Answer, Which};
+use splitbrain_stage::{MessageFilter, Response};
 
 use crate::cluster::{Cluster, RaftCluster, n};
 
@@ -37,18 +37,18 @@ fn scenario(mutant: Mutant) -> Scenario {
 
 #[test]
 fn every_mutant_causes_an_anomaly_that_the_unmodified_core_avoids() {
-    splitbrain_stage::assert_mutants_show(MUTANTS, scenario);
+    splitbrain_stage::assert_scenarios_expose_mutants(MUTANTS, scenario);
 }
 
 /// Delivers the messages of an election up to the votes, but nothing after them.
 fn campaign(cluster: &mut Cluster) {
     for kind in ["PreVote", "PreVoteReply", "RequestVote", "RequestVoteReply"] {
-        cluster.deliver(&Which::of_kind(kind));
+        cluster.deliver(&MessageFilter::of_kind(kind));
     }
 }
 
-fn between(from: u16, to: u16) -> Which {
-    Which::between(n(from), n(to))
+fn between(from: u16, to: u16) -> MessageFilter {
+    MessageFilter::between(n(from), n(to))
 }
 
 /// The time until the node's next deadline.
@@ -73,8 +73,8 @@ fn two_leaders_after_a_voter_restarts(mutant: Option<Mutant>, wait_ms: u64) -> b
     cluster.advance_ms(200, &cluster.ids());
     cluster.time_out(n(1));
     cluster.time_out(n(3));
-    cluster.deliver(&Which::of_kind("PreVote"));
-    cluster.deliver(&Which::of_kind("PreVoteReply"));
+    cluster.deliver(&MessageFilter::of_kind("PreVote"));
+    cluster.deliver(&MessageFilter::of_kind("PreVoteReply"));
     cluster.step(&between(1, 2));
     cluster.step(&between(2, 1));
     assert!(cluster.leads(n(1)));
@@ -140,7 +140,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
     campaign(&mut cluster);
     assert!(cluster.leads(n(1)));
     for (from, to) in [(1, 2), (2, 1), (1, 3), (3, 1), (1, 3), (3, 1)] {
-        cluster.step(&Which {
+        cluster.step(&MessageFilter {
             count: Some(1),
             ..between(from, to)
         });
@@ -149,7 +149,7 @@ fn committed_entry_overwritten_as_in_figure_8(mutant: Option<Mutant>) -> bool {
     let committed = cluster.status(n(1)).committed.0 == 2;
 
     cluster.crash(n(1), 0);
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     cluster.start(n(5));
     cluster.elect(n(5));
     cluster.time_out(n(5));
@@ -185,7 +185,7 @@ fn two_halves_that_both_commit(mutant: Option<Mutant>) -> bool {
     cluster.elect(n(3));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(3), "x=3")];
     cluster.deliver_all();
-    let ok = Answer::Result("ok".into());
+    let ok = Response::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
@@ -220,7 +220,7 @@ fn stale_read_index_of_a_deposed_leader(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.result(write), "ok");
     let read = cluster.read(n(1), ReadMode::ReadIndex, "x");
     cluster.write(n(1), "y=1");
-    cluster.answer(read) == Some(&Answer::Result("x=old".into()))
+    cluster.answer(read) == Some(&Response::Result("x=old".into()))
 }
 
 /// `n1` and `n2` commit `x=1`. `n2` becomes leader before it learns of the commit. `n3` lacks the entry, so
@@ -230,10 +230,10 @@ fn stale_read_index_of_a_new_leader(mutant: Option<Mutant>) -> bool {
     cluster.elect(n(1));
     cluster.partition(&[n(3)]);
     let write = cluster.write(n(1), "x=1");
-    cluster.step(&Which::default());
-    cluster.step(&Which::default());
+    cluster.step(&MessageFilter::default());
+    cluster.step(&MessageFilter::default());
     assert_eq!(cluster.result(write), "ok");
-    cluster.lose(&Which::default());
+    cluster.lose(&MessageFilter::default());
     cluster.heal();
     cluster.partition(&[n(1)]);
     cluster.advance_ms(200, &cluster.ids());
@@ -248,9 +248,9 @@ fn stale_read_index_of_a_new_leader(mutant: Option<Mutant>) -> bool {
 fn stale_read_of_a_follower_that_is_behind(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
-    cluster.hold(Which {
+    cluster.hold(MessageFilter {
         to: Some(n(3)),
-        ..Which::of_kind("AppendEntries")
+        ..MessageFilter::of_kind("AppendEntries")
     });
     let write = cluster.write(n(1), "x=1");
     cluster.deliver_all();
@@ -320,7 +320,7 @@ fn non_monotonic_local_read(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.result(before), "a=1");
     cluster.restart(n(3));
     let after = cluster.read(n(3), ReadMode::FollowerLocal, "a");
-    cluster.answer(after) == Some(&Answer::Result("a=none".into()))
+    cluster.answer(after) == Some(&Response::Result("a=none".into()))
 }
 
 /// The leader's clock is 10% slow and the others' are 10% fast, which the bound allows. They elect a new
@@ -352,7 +352,7 @@ fn stale_lease_read_on_drifting_clocks(mutant: Option<Mutant>) -> bool {
     assert_eq!(cluster.result(write), "ok");
     cluster.advance_us(fast_us * 9 / 11, &[n(1)]);
     let read = cluster.read(n(1), ReadMode::Lease, "x");
-    cluster.answer(read) == Some(&Answer::Result("x=old".into()))
+    cluster.answer(read) == Some(&Response::Result("x=old".into()))
 }
 
 /// The power fails at a majority before the disks have synced.
@@ -360,7 +360,7 @@ fn acknowledged_write_lost_by_power_failure(mutant: Option<Mutant>) -> bool {
     let mut cluster = Cluster::with_mutant(3, mutant);
     cluster.elect(n(1));
     cluster.partition(&[n(3)]);
-    cluster.sync_by_hand = true;
+    cluster.manual_sync = true;
     let write = cluster.write(n(1), "x=1");
     cluster.deliver_all();
     let answered = cluster.answer(write).is_some();
@@ -385,7 +385,7 @@ fn old_and_new_voters_that_both_commit(mutant: Option<Mutant>) -> bool {
     cluster.elect(n(2));
     let writes = [cluster.write(n(1), "x=1"), cluster.write(n(2), "x=2")];
     cluster.deliver_all();
-    let ok = Answer::Result("ok".into());
+    let ok = Response::Result("ok".into());
     writes.iter().all(|write| cluster.answer(*write) == Some(&ok))
 }
 
@@ -394,8 +394,8 @@ fn two_leaders_by_pre_votes(mutant: Option<Mutant>) -> bool {
     cluster.advance_ms(200, &cluster.ids());
     cluster.time_out(n(1));
     cluster.time_out(n(3));
-    cluster.deliver(&Which::of_kind("PreVote"));
-    cluster.deliver(&Which::of_kind("PreVoteReply"));
+    cluster.deliver(&MessageFilter::of_kind("PreVote"));
+    cluster.deliver(&MessageFilter::of_kind("PreVoteReply"));
     cluster.leads(n(1)) && cluster.leads(n(3))
 }
 
@@ -411,15 +411,15 @@ fn with_old_value(mutant: Option<Mutant>) -> Cluster {
 fn stale_read_confirmed_by_a_late_response(mutant: Option<Mutant>) -> bool {
     let mut cluster = with_old_value(mutant);
     cluster.time_out(n(1));
-    cluster.deliver(&Which::of_kind("AppendEntries"));
-    let late = cluster.on_their_way().pop_front().expect("a response");
+    cluster.deliver(&MessageFilter::of_kind("AppendEntries"));
+    let late = cluster.in_flight().pop_front().expect("a response");
     cluster.partition(&[n(1)]);
     cluster.elect(n(2));
     cluster.write(n(2), "x=new");
     cluster.deliver_all();
     let read = cluster.read(n(1), ReadMode::ReadIndex, "x");
-    cluster.hand_over(late);
-    cluster.answer(read) == Some(&Answer::Result("x=old".into()))
+    cluster.deliver_envelope(late);
+    cluster.answer(read) == Some(&Response::Result("x=old".into()))
 }
 
 fn deleted_entry_applied_after_a_restart(mutant: Option<Mutant>) -> bool {

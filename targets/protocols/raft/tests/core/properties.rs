@@ -10,7 +10,7 @@ use proptest::sample::Index;
 use splitbrain_consensus::{Incarnation, NodeId, Protocol, Setup, Time, Version};
 use splitbrain_raft::message::{self, LogPosition, Message, Record, Term};
 use splitbrain_raft::{Options, Raft, ReadMode};
-use splitbrain_stage::{Answer, Envelope};
+use splitbrain_stage::{Envelope, Response};
 
 use crate::cluster::{Cluster, RaftCluster, Replayed, n};
 
@@ -89,7 +89,7 @@ impl FaultTest {
             cluster.add(n(joiner));
         }
         cluster.elect(n(1));
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         Self {
             cluster,
             delivered: Vec::new(),
@@ -104,19 +104,19 @@ impl FaultTest {
             Action::Deliver(place) => {
                 if let Some(envelope) = cluster.take(place) {
                     self.delivered.push(envelope.clone());
-                    cluster.hand_over(envelope);
+                    cluster.deliver_envelope(envelope);
                 }
             }
             Action::DeliverCopy(place) => {
                 if let Some(envelope) = cluster.take(place) {
-                    cluster.on_their_way().push_back(envelope.clone());
-                    cluster.hand_over(envelope);
+                    cluster.in_flight().push_back(envelope.clone());
+                    cluster.deliver_envelope(envelope);
                 }
             }
             Action::Lose(place) => drop(cluster.take(place)),
             Action::Echo(places) => {
                 for place in places.iter().filter(|_| !self.delivered.is_empty()) {
-                    cluster.hand_over(place.get(&self.delivered).clone());
+                    cluster.deliver_envelope(place.get(&self.delivered).clone());
                 }
             }
             Action::Time(id, ms) => cluster.advance_ms(ms, &[id]),
@@ -139,12 +139,12 @@ impl FaultTest {
                 cluster.transfer(from, to);
             }
         }
-        self.cluster.take_story();
+        self.cluster.take_trace();
     }
 
     fn read(&mut self, id: NodeId, mode: ReadMode) {
         let request = self.cluster.read(id, mode, "k1");
-        let answered = matches!(self.cluster.answer(request), Some(Answer::Result(_)));
+        let answered = matches!(self.cluster.answer(request), Some(Response::Result(_)));
         // Only a leader serves a `LeaderLocal` read immediately.
         if matches!(mode, ReadMode::FollowerLocal | ReadMode::LeaderLocal) && answered {
             let applied = self.cluster.status(id).applied;
@@ -161,19 +161,19 @@ impl FaultTest {
             }
             self.cluster.sync(id);
         }
-        self.cluster.sync_by_hand = false;
+        self.cluster.manual_sync = false;
         for _ in 0..RECOVERY_INTERVALS_MAX {
             self.cluster.deliver_all();
             let leader = self.cluster.ids().into_iter().find(|id| self.cluster.leads(*id));
             if let Some(leader) = leader {
                 let write = self.cluster.write(leader, "calm=1");
                 self.cluster.deliver_all();
-                if self.cluster.answer(write) == Some(&Answer::Result("ok".into())) {
+                if self.cluster.answer(write) == Some(&Response::Result("ok".into())) {
                     return true;
                 }
             }
             self.cluster.advance_ms(40, &self.cluster.ids());
-            self.cluster.take_story();
+            self.cluster.take_trace();
         }
         false
     }

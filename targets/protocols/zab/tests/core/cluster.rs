@@ -4,13 +4,13 @@ use std::str::FromStr;
 
 use splitbrain_consensus::{Incarnation, NodeId, Protocol as _, RequestId, Status, Version};
 pub(crate) use splitbrain_stage::n;
-use splitbrain_stage::{Act, Names, Node, Stage};
+use splitbrain_stage::{Node, TestAdapter, TestCluster, TextStore};
 use splitbrain_zab::message::{Epoch, Message, Payload, Record, Txn, Zxid};
 use splitbrain_zab::{Mutant, Options, Zab};
 
 use crate::story;
 
-pub(crate) type Cluster = Stage<ZabAct>;
+pub(crate) type Cluster = TestCluster<ZabAct>;
 
 pub(crate) struct ZabAct;
 
@@ -32,7 +32,7 @@ impl FromStr for At {
 
 /// The script commands that are specific to ZAB.
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Restarts a node from a disk with this history: `disk n1 accepted=2 current=1 1.1 1.2`.
     Disk {
         node: Node,
@@ -49,26 +49,26 @@ pub(crate) enum Order {
     Log,
 }
 
-impl Act for ZabAct {
+impl TestAdapter for ZabAct {
     type Core = Zab;
-    type Machine = Names;
-    type Order = Order;
+    type Machine = TextStore;
+    type ScriptCommand = ScriptCommand;
 
     fn message(message: &Message) -> Option<String> {
         story::message(message)
     }
 
-    fn place(version: Version) -> String {
+    fn format_position(version: Version) -> String {
         Zxid(version.0).to_string()
     }
 
-    fn stance(status: &Status) -> String {
-        story::stance(status)
+    fn format_role(status: &Status) -> String {
+        story::format_role(status)
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &Order) {
+    fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
         match order {
-            Order::Disk {
+            ScriptCommand::Disk {
                 node,
                 history,
                 accepted,
@@ -78,20 +78,20 @@ impl Act for ZabAct {
                 let history: Vec<_> = history.collect();
                 start_with(cluster, node.0, *accepted, *current, &history);
             }
-            Order::Connect { node, last_seen } => {
+            ScriptCommand::Connect { node, last_seen } => {
                 let zxid = Zxid::new(Epoch(last_seen.0), last_seen.1);
                 let told = if admits(cluster, node.0, zxid) {
                     "  let in"
                 } else {
                     "  refused"
                 };
-                cluster.tell(told.to_owned());
+                cluster.trace(told.to_owned());
             }
-            Order::Log => {
+            ScriptCommand::Log => {
                 for id in cluster.ids() {
                     let log = written(cluster, id);
                     let log: Vec<_> = log.iter().map(story::txn).collect();
-                    cluster.tell(format!("{id}: {}", log.join(", ")));
+                    cluster.trace(format!("{id}: {}", log.join(", ")));
                 }
             }
         }

@@ -19,7 +19,7 @@ fn differ(
 #[test]
 fn sync_without_flush_causes_a_stale_read_without_a_leader_change() {
     let story = |cluster: &mut Cluster| {
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         cluster.write(n(3), "x=1");
         cluster.deliver_all();
         cluster.sync(n(3));
@@ -50,7 +50,7 @@ fn a_session_without_zxid_check_goes_backward() {
 #[test]
 fn commits_out_of_order_leave_another_state() {
     let story = |cluster: &mut Cluster| {
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         cluster.write(n(3), "x=1");
         cluster.write(n(3), "x=2");
         cluster.deliver_all();
@@ -79,14 +79,14 @@ fn counted_observers_commit_what_the_voters_lose() {
 #[test]
 fn an_acknowledgement_before_the_sync_loses_a_write_to_a_power_failure() {
     let story = |cluster: &mut Cluster| {
-        cluster.sync_by_hand = true;
+        cluster.manual_sync = true;
         cluster.write(n(3), "x=1");
         cluster.deliver_all();
         let state = cluster.state(n(3));
         for id in cluster.ids() {
             cluster.crash(id, 0);
         }
-        cluster.sync_by_hand = false;
+        cluster.manual_sync = false;
         for id in cluster.ids() {
             cluster.start(id);
         }

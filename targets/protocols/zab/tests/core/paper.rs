@@ -1,7 +1,7 @@
 //! The papers, rule by rule.
 
 use splitbrain_consensus::Role;
-use splitbrain_stage::Answer;
+use splitbrain_stage::Response;
 use splitbrain_zab::message::{Epoch, Record, Zxid};
 use splitbrain_zab::{Options, ReadMode};
 
@@ -77,7 +77,7 @@ fn phase_2_the_initial_history_is_committed_first() {
 #[test]
 fn phase_3_a_crash_before_a_quorum_syncs_may_lose_an_unacknowledged_write() {
     let mut cluster = settled(3, 0, None);
-    cluster.sync_by_hand = true;
+    cluster.manual_sync = true;
     let request = cluster.write(n(3), "x=1");
     cluster.deliver_all();
     cluster.sync(n(3));
@@ -86,7 +86,7 @@ fn phase_3_a_crash_before_a_quorum_syncs_may_lose_an_unacknowledged_write() {
     for id in cluster.ids() {
         cluster.crash(id, 0);
     }
-    cluster.sync_by_hand = false;
+    cluster.manual_sync = false;
     cluster.start(n(1));
     cluster.start(n(2));
     cluster.run_ms(1_000);
@@ -119,7 +119,7 @@ fn a_deposed_leader_commits_nothing() {
     cluster.run_ms(1_500);
     let request = cluster.write(old, "x=lost");
     cluster.run_ms(2_000);
-    assert!(matches!(cluster.answer(request), Some(Answer::Refused(_))));
+    assert!(matches!(cluster.answer(request), Some(Response::Refused(_))));
     cluster.heal();
     cluster.run_ms(2_000);
     for id in cluster.ids() {
@@ -168,7 +168,7 @@ fn observers_neither_vote_nor_count() {
     cluster.run_ms(3_000);
     assert_eq!(
         cluster.answer(request),
-        Some(&Answer::Refused(splitbrain_consensus::Refusal::Unknown))
+        Some(&Response::Refused(splitbrain_consensus::Refusal::Unknown))
     );
     assert_eq!(cluster.leader(), None);
 }
@@ -196,7 +196,7 @@ fn a_restarted_server_serves_no_reads_until_it_has_caught_up() {
     cluster.run_ms(20);
     cluster.restart(n(1));
     let before = cluster.read(n(1), ReadMode::Local, "x");
-    assert!(matches!(cluster.answer(before), Some(Answer::Refused(_))));
+    assert!(matches!(cluster.answer(before), Some(Response::Refused(_))));
     cluster.run_ms(500);
     let after = cluster.read(n(1), ReadMode::Local, "x");
     assert_eq!(cluster.result(after), "x=1");

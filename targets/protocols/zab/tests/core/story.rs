@@ -67,7 +67,7 @@ fn payload(payload: &Payload) -> String {
 }
 
 /// A server's role, such as `leader of epoch 2`.
-pub(crate) fn stance(status: &Status) -> String {
+pub(crate) fn format_role(status: &Status) -> String {
     let epoch = status.term;
     match (status.role, status.leader) {
         (Role::Leader, _) => format!("leader of epoch {epoch}"),

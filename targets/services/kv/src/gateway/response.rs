@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 use super::Problem;
-use crate::operation::{Bytes, Found, Refused, Told};
+use crate::operation::{Bytes, Found, Output, Refused};
 use crate::store::{Change, KeyValue};
 
 /// The member's details in every response, besides the revision.
@@ -81,7 +81,7 @@ fn key_values(all: &[(Bytes, KeyValue)]) -> Value {
 
 /// The response to a successful request.
 #[must_use]
-pub fn response(header: Header, revision: u64, output: &Told) -> Value {
+pub fn response(header: Header, revision: u64, output: &Output) -> Value {
     body(
         &header.at(revision),
         &json!({ "revision": number(revision) }),
@@ -90,10 +90,10 @@ pub fn response(header: Header, revision: u64, output: &Told) -> Value {
 }
 
 /// The response body with this header, and another header for nested responses.
-fn body(header: &Value, inner: &Value, output: &Told) -> Value {
+fn body(header: &Value, inner: &Value, output: &Output) -> Value {
     let header = ("header", header.clone());
     match output {
-        Told::Range(Found { kvs, count }) => {
+        Output::Range(Found { kvs, count }) => {
             let more = *count > kvs.len() as u64 && !kvs.is_empty();
             object([
                 header,
@@ -102,24 +102,21 @@ fn body(header: &Value, inner: &Value, output: &Told) -> Value {
                 ("count", number(*count)),
             ])
         }
-        Told::Put(previous) => object([
+        Output::Put(previous) => object([
             header,
             ("prev_kv", previous.as_ref().map_or(Value::Null, key_value)),
         ]),
-        Told::Delete { deleted, previous } => object([
+        Output::Delete { deleted, previous } => object([
             header,
             ("deleted", number(*deleted)),
             ("prev_kvs", key_values(previous)),
         ]),
-        Told::Txn {
-            succeeded,
-            told: output,
-        } => {
-            let part = |output: &Told| {
+        Output::Txn { succeeded, output } => {
+            let part = |output: &Output| {
                 let name = match output {
-                    Told::Range(_) => "response_range",
-                    Told::Put(_) => "response_put",
-                    Told::Delete { .. } => "response_delete_range",
+                    Output::Range(_) => "response_range",
+                    Output::Put(_) => "response_put",
+                    Output::Delete { .. } => "response_delete_range",
                     _ => "response_txn",
                 };
                 object([(name, body(inner, inner, output))])
@@ -130,16 +127,16 @@ fn body(header: &Value, inner: &Value, output: &Told) -> Value {
                 ("responses", output.iter().map(part).collect()),
             ])
         }
-        Told::Granted { id, ttl_s } => object([header, ("ID", number(*id)), ("TTL", number(*ttl_s))]),
+        Output::Granted { id, ttl_s } => object([header, ("ID", number(*id)), ("TTL", number(*ttl_s))]),
         // In etcd this is a stream.
-        Told::Renewed { id, ttl_s } => {
+        Output::Renewed { id, ttl_s } => {
             json!({ "result": object([header, ("ID", number(*id)), ("TTL", number(*ttl_s))]) })
         }
-        Told::Leases(ids) => {
+        Output::Leases(ids) => {
             let lease = |id: &u64| json!({ "ID": number(*id) });
             object([header, ("leases", ids.iter().map(lease).collect())])
         }
-        Told::Changes { .. } | Told::Done => object([header]),
+        Output::Changes { .. } | Output::Done => object([header]),
     }
 }
 
@@ -231,20 +228,20 @@ mod tests {
 
     #[test]
     fn default_values_are_omitted() {
-        let nothing = response(HEADER, 4, &Told::Range(Found::default()));
+        let nothing = response(HEADER, 4, &Output::Range(Found::default()));
         let header = json!({ "cluster_id": "1", "member_id": "2", "revision": "4", "raft_term": "3" });
         assert_eq!(nothing, json!({ "header": header }));
     }
 
     #[test]
     fn transaction_responses_are_tagged_by_type() {
-        let txn = Told::Txn {
+        let txn = Output::Txn {
             succeeded: true,
-            told: vec![
-                Told::Put(None),
-                Told::Txn {
+            output: vec![
+                Output::Put(None),
+                Output::Txn {
                     succeeded: false,
-                    told: vec![Told::Range(Found::default())],
+                    output: vec![Output::Range(Found::default())],
                 },
             ],
         };

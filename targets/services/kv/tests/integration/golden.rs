@@ -6,7 +6,7 @@ use std::fs;
 
 use goldenscript::{Context, Runner};
 use splitbrain_consensus::Version;
-use splitbrain_kv::{Change, Command, Compare, Condition, Field, Kv, Op, Put, Query, Range, Told, Txn};
+use splitbrain_kv::{Change, Command, Compare, Condition, Field, Kv, Op, Output, Put, Query, Range, Txn};
 
 /// What a client does.
 #[derive(goldenscript::Command)]
@@ -42,7 +42,7 @@ struct ScriptRunner {
 }
 
 impl ScriptRunner {
-    fn execute(&mut self, command: &Command) -> splitbrain_kv::Answer {
+    fn execute(&mut self, command: &Command) -> splitbrain_kv::Response {
         self.version += 1;
         self.kv.execute(Version(self.version), command)
     }
@@ -77,12 +77,12 @@ impl Runner for ScriptRunner {
                     failure: Vec::new(),
                 })))
             }
-            ScriptCommand::Get { key, revision } => self.kv.look(&Query::Do(Op::Range(Range {
+            ScriptCommand::Get { key, revision } => self.kv.query_decoded(&Query::Do(Op::Range(Range {
                 key: key.clone().into(),
                 revision: revision.unwrap_or(0),
                 ..Range::default()
             }))),
-            ScriptCommand::Watch(from) => self.kv.look(&Query::Changes {
+            ScriptCommand::Watch(from) => self.kv.query_decoded(&Query::Changes {
                 key: vec![0],
                 end: vec![0],
                 from: *from,
@@ -92,16 +92,16 @@ impl Runner for ScriptRunner {
             ScriptCommand::Revoke(id) => self.execute(&Command::Revoke(*id)),
         };
         let text = String::from_utf8_lossy;
-        let output = match &response.told {
-            Ok(Told::Txn { succeeded: true, .. }) => "stored".to_owned(),
-            Ok(Told::Txn { .. }) => "not stored".to_owned(),
-            Ok(Told::Range(found)) => match found.kvs.first() {
+        let output = match &response.output {
+            Ok(Output::Txn { succeeded: true, .. }) => "stored".to_owned(),
+            Ok(Output::Txn { .. }) => "not stored".to_owned(),
+            Ok(Output::Range(found)) => match found.kvs.first() {
                 Some((key, held)) => {
                     format!("{}={} since {}", text(key), text(&held.value), held.mod_revision)
                 }
                 None => "nothing".to_owned(),
             },
-            Ok(Told::Changes { changes, .. }) => {
+            Ok(Output::Changes { changes, .. }) => {
                 let describe = |(revision, Change { key, now }): &(u64, Change)| {
                     let (key, now) = (String::from_utf8_lossy(key), now.as_ref());
                     let now = now.map_or("deleted".into(), |held| String::from_utf8_lossy(&held.value));

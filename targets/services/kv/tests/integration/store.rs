@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use splitbrain_consensus::{StateMachine, Version};
 use splitbrain_kv::{
-    Answer, Command, Compare, Condition, Delete, Field, Kv, Mutant, Op, Put, Query, Range, Refused, Told, Txn,
+    Command, Compare, Condition, Delete, Field, Kv, Mutant, Op, Output, Put, Query, Range, Refused, Response,
+    Txn,
 };
 
 fn put(key: &str, value: &str) -> Op {
@@ -53,18 +54,18 @@ impl Store {
         }
     }
 
-    fn execute(&mut self, command: &Command) -> Answer {
+    fn execute(&mut self, command: &Command) -> Response {
         self.version += 1;
         self.kv.execute(Version(self.version), command)
     }
 
-    fn write(&mut self, op: Op) -> Answer {
+    fn write(&mut self, op: Op) -> Response {
         self.execute(&Command::Do(op))
     }
 
     fn grant(&mut self) -> u64 {
-        match self.execute(&Command::Grant { id: 0, ttl_s: 1 }).told {
-            Ok(Told::Granted { id, .. }) => id,
+        match self.execute(&Command::Grant { id: 0, ttl_s: 1 }).output {
+            Ok(Output::Granted { id, .. }) => id,
             other => panic!("{other:?}"),
         }
     }
@@ -72,8 +73,8 @@ impl Store {
     /// Keys and values at a revision.
     fn held(&self, revision: u64) -> Result<BTreeMap<String, String>, Refused> {
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-        match self.kv.look(&all(revision)).told? {
-            Told::Range(found) => {
+        match self.kv.query_decoded(&all(revision)).output? {
+            Output::Range(found) => {
                 let kvs = found.kvs.into_iter();
                 Ok(kvs.map(|(key, held)| (text(key), text(held.value))).collect())
             }
@@ -84,8 +85,10 @@ impl Store {
     /// The revisions that a watch of all keys reports.
     fn watched(&self, from: u64) -> Result<Vec<u64>, Refused> {
         let (key, end) = (b"a".to_vec(), vec![0]);
-        match self.kv.look(&Query::Changes { key, end, from }).told? {
-            Told::Changes { changes, .. } => Ok(changes.into_iter().map(|(revision, _)| revision).collect()),
+        match self.kv.query_decoded(&Query::Changes { key, end, from }).output? {
+            Output::Changes { changes, .. } => {
+                Ok(changes.into_iter().map(|(revision, _)| revision).collect())
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -157,7 +160,7 @@ proptest! {
             prop_assert_eq!(store.write(op).revision, revisions.len() as u64);
         }
         let last = revisions.len() as u64;
-        let compacts = store.execute(&Command::Compact(compacted)).told.is_ok();
+        let compacts = store.execute(&Command::Compact(compacted)).output.is_ok();
         prop_assert_eq!(compacts, (1..=last).contains(&compacted));
         let mut copy = Store::default();
         copy.kv.restore(&store.kv.snapshot()).unwrap();
@@ -179,8 +182,8 @@ proptest! {
     fn a_malformed_command_changes_nothing(bytes: Vec<u8>) {
         let mut store = Store::default();
         if Command::decode(&bytes).is_none() {
-            let response = Answer::decode(&store.kv.apply(Version(1), &bytes)).unwrap();
-            prop_assert_eq!(response.told, Err(Refused::Malformed));
+            let response = Response::decode(&store.kv.apply(Version(1), &bytes)).unwrap();
+            prop_assert_eq!(response.output, Err(Refused::Malformed));
             prop_assert_eq!(store.kv, Kv::default());
         }
     }
@@ -193,12 +196,12 @@ fn a_transaction_replaces_the_compared_value() {
         let read = store.write(put("a", "1")).revision;
         store.write(put("a", "2"));
         let late = store.write(replace("a", read, "late"));
-        let output = Vec::from([Told::Put(None)]);
-        let done = Told::Txn {
+        let output = Vec::from([Output::Put(None)]);
+        let done = Output::Txn {
             succeeded: true,
-            told: output,
+            output,
         };
-        assert_eq!(late.told == Ok(done), replaced, "{mutant:?}");
+        assert_eq!(late.output == Ok(done), replaced, "{mutant:?}");
     }
 }
 
@@ -215,10 +218,10 @@ fn a_transaction_changes_a_key_once_or_nothing_at_all() {
         both(put("a", "1"), put("a", "2")),
         both(put("b", "1"), delete("a", "c")),
     ] {
-        assert!(matches!(store.write(op).told, Err(Refused::DuplicateKey(_))));
+        assert!(matches!(store.write(op).output, Err(Refused::DuplicateKey(_))));
     }
     let refused = store.write(both(put("a", "1"), leased("b", "1", 9)));
-    assert_eq!(refused.told, Err(Refused::NoLease(9)));
+    assert_eq!(refused.output, Err(Refused::NoLease(9)));
     assert_eq!(store.held(0).unwrap(), BTreeMap::new());
 }
 

@@ -44,7 +44,7 @@ impl LineBuffer {
     }
 
     /// The buffer to which received bytes are appended. Lines that were already returned are removed from it.
-    pub fn spare(&mut self) -> &mut Vec<u8> {
+    pub fn buffer_mut(&mut self) -> &mut Vec<u8> {
         self.bytes.drain(..self.start);
         self.searched -= self.start;
         self.start = 0;
@@ -93,7 +93,7 @@ mod tests {
         let mut buffer = LineBuffer::new(limit);
         let mut lines = Vec::new();
         for piece in pieces {
-            buffer.spare().extend_from_slice(piece);
+            buffer.buffer_mut().extend_from_slice(piece);
             while let Some(line) = buffer.next_line() {
                 lines.push(line.map(<[u8]>::to_vec));
             }
@@ -113,9 +113,9 @@ mod tests {
     fn an_endless_line_does_not_grow_the_buffer() {
         let mut buffer = LineBuffer::new(8);
         for _ in 0..1000 {
-            buffer.spare().extend_from_slice(&[b'x'; 100]);
+            buffer.buffer_mut().extend_from_slice(&[b'x'; 100]);
             while buffer.next_line().is_some() {}
-            assert!(buffer.spare().len() <= 8);
+            assert!(buffer.buffer_mut().len() <= 8);
         }
     }
 

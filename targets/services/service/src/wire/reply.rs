@@ -10,7 +10,7 @@ use super::digest::Digest;
 use super::error_codes::ErrorCode;
 use super::names::{Named, catch_up_named, role_named};
 use crate::objects::Refused;
-use crate::operation::Answer;
+use crate::operation::Response;
 
 /// A node's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,32 +127,32 @@ impl ReplyBody {
     }
 }
 
-impl From<Answer> for ReplyBody {
-    fn from(answer: Answer) -> Self {
+impl From<Response> for ReplyBody {
+    fn from(answer: Response) -> Self {
         match answer {
-            Answer::Value { value, version } => Self::ReadOk { value, version },
-            Answer::Written { version } => Self::WriteOk { version },
-            Answer::Swapped { version } => Self::CasOk { version },
-            Answer::Mismatch { found, version } => Self::Error {
+            Response::Value { value, version } => Self::ReadOk { value, version },
+            Response::Written { version } => Self::WriteOk { version },
+            Response::Swapped { version } => Self::CasOk { version },
+            Response::Mismatch { found, version } => Self::Error {
                 code: ErrorCode::PRECONDITION_FAILED,
                 text: format!("the register holds {found}"),
                 found: Some((found, version)),
             },
-            Answer::Missing => Self::error(ErrorCode::KEY_DOES_NOT_EXIST, "the register was never written"),
-            Answer::Malformed => Self::error(
+            Response::Missing => Self::error(ErrorCode::KEY_DOES_NOT_EXIST, "the register was never written"),
+            Response::Malformed => Self::error(
                 ErrorCode::MALFORMED_REQUEST,
                 "the state machine does not know the request",
             ),
-            Answer::Refused(Refused::Held(token)) => Self::error(
+            Response::Refused(Refused::Held(token)) => Self::error(
                 ErrorCode::PRECONDITION_FAILED,
                 format!("the lock is held by the token {token}"),
             ),
-            Answer::Refused(Refused::NotHeld) => Self::error(
+            Response::Refused(Refused::NotHeld) => Self::error(
                 ErrorCode::PRECONDITION_FAILED,
                 "the token does not currently hold the lock",
             ),
             // The results of steps are returned in the format of their request. See `forms`.
-            Answer::Refused(Refused::Misfit) | Answer::Steps(_) => {
+            Response::Refused(Refused::TypeMismatch) | Response::Steps(_) => {
                 Self::error(ErrorCode::PRECONDITION_FAILED, "the object has a different type")
             }
         }

@@ -17,7 +17,7 @@ pub struct Frames(Vec<u8>);
 
 impl Frames {
     /// The buffer to which received bytes are appended.
-    pub fn spare(&mut self) -> &mut Vec<u8> {
+    pub fn buffer_mut(&mut self) -> &mut Vec<u8> {
         &mut self.0
     }
 

@@ -5,7 +5,7 @@ use splitbrain_consensus::Version;
 use super::jute::Writer;
 use super::operation as op;
 use super::request::{Request, What};
-use crate::operation::{Answer, Error, Told};
+use crate::operation::{Error, Output, Response};
 use crate::watches::Event;
 
 /// The xid of a watch event.
@@ -46,18 +46,18 @@ pub fn event(event: Event, path: &str) -> Vec<u8> {
 
 /// The response to a request.
 #[must_use]
-pub fn reply(request: &Request, response: &Answer) -> Vec<u8> {
+pub fn reply(request: &Request, response: &Response) -> Vec<u8> {
     let Version(zxid) = response.zxid;
     let header = |error: Error| Writer::new().int(request.xid).long(zxid).int(error as i32);
-    match &response.told {
+    match &response.output {
         Err(error) => header(*error),
-        Ok(Told::All(all)) if matches!(request.operation, op::MULTI | op::MULTI_READ) => {
+        Ok(Output::All(all)) if matches!(request.operation, op::MULTI | op::MULTI_READ) => {
             let parts = request.parts.iter().zip(all);
             let parts = parts.fold(header(Error::None), |frame, (of, part)| several(frame, *of, part));
             parts.int(-1).flag(true).int(-1)
         }
         // A request of one step.
-        Ok(Told::All(all)) => match all.first() {
+        Ok(Output::All(all)) => match all.first() {
             Some(Ok(output)) => encode_output(header(Error::None), request.operation, output),
             Some(Err(error)) => header(*error),
             None => header(Error::None),
@@ -71,7 +71,7 @@ pub fn reply(request: &Request, response: &Answer) -> Vec<u8> {
 }
 
 /// Encodes the result of one step of a multi, after its header.
-fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer {
+fn several(frame: Writer, operation: i32, part: &Result<Output, Error>) -> Writer {
     match part {
         Ok(output) => encode_output(frame.int(operation).flag(false).int(0), operation, output),
         Err(error) => {
@@ -82,14 +82,14 @@ fn several(frame: Writer, operation: i32, part: &Result<Told, Error>) -> Writer 
 }
 
 /// Encodes an operation's result as the record for its type.
-fn encode_output(frame: Writer, operation: i32, output: &Told) -> Writer {
+fn encode_output(frame: Writer, operation: i32, output: &Output) -> Writer {
     match output {
-        Told::Created(path, _) if operation == op::CREATE => frame.buffer(path.as_bytes()),
-        Told::Created(path, stat) => frame.buffer(path.as_bytes()).stat(stat),
-        Told::Stat(stat) => frame.stat(stat),
-        Told::Data(data, stat) => frame.buffer(data).stat(stat),
-        Told::Children(names, _) if operation == op::GET_CHILDREN => frame.texts(names),
-        Told::Children(names, stat) => frame.texts(names).stat(stat),
-        Told::Done | Told::Session(_) | Told::All(_) | Told::Changes(_) => frame,
+        Output::Created(path, _) if operation == op::CREATE => frame.buffer(path.as_bytes()),
+        Output::Created(path, stat) => frame.buffer(path.as_bytes()).stat(stat),
+        Output::Stat(stat) => frame.stat(stat),
+        Output::Data(data, stat) => frame.buffer(data).stat(stat),
+        Output::Children(names, _) if operation == op::GET_CHILDREN => frame.texts(names),
+        Output::Children(names, stat) => frame.texts(names).stat(stat),
+        Output::Done | Output::Session(_) | Output::All(_) | Output::Changes(_) => frame,
     }
 }

@@ -7,7 +7,7 @@ use std::fs;
 
 use goldenscript::{Context, Runner};
 use splitbrain_consensus::Version;
-use splitbrain_znodes::{ANY_VERSION, Command, Create, Query, Step, Told, Watches, Znodes};
+use splitbrain_znodes::{ANY_VERSION, Command, Create, Output, Query, Step, Watches, Znodes};
 
 /// What a client does. It has a session from its first order on.
 #[derive(goldenscript::Command)]
@@ -57,9 +57,9 @@ struct ScriptRunner {
 }
 
 impl ScriptRunner {
-    fn execute(&mut self, command: &Command) -> Result<Told, splitbrain_znodes::Error> {
+    fn execute(&mut self, command: &Command) -> Result<Output, splitbrain_znodes::Error> {
         self.zxid += 1;
-        self.tree.execute(Version(self.zxid), command).told
+        self.tree.execute(Version(self.zxid), command).output
     }
 
     fn client(&mut self, name: &str) -> &mut (u64, Watches) {
@@ -72,14 +72,14 @@ impl ScriptRunner {
         self.clients.get_mut(name).unwrap()
     }
 
-    fn step(&mut self, client: &str, step: Step) -> Result<Told, splitbrain_znodes::Error> {
+    fn step(&mut self, client: &str, step: Step) -> Result<Output, splitbrain_znodes::Error> {
         let command = Command::Do {
             session: self.client(client).0,
             at_ms: 0,
             steps: vec![step],
         };
         match self.execute(&command)? {
-            Told::All(mut all) => all.remove(0),
+            Output::All(mut all) => all.remove(0),
             other => panic!("{other:?}"),
         }
     }
@@ -88,7 +88,9 @@ impl ScriptRunner {
     fn notices(&mut self) -> Vec<String> {
         let mut notices = Vec::new();
         for (name, (_, watches)) in &mut self.clients {
-            let Ok(Told::Changes(changes)) = self.tree.look(&Query::Changes(watches.seen())).told else {
+            let Ok(Output::Changes(changes)) =
+                self.tree.query_decoded(&Query::Changes(watches.seen())).output
+            else {
                 panic!("{name} lost touch");
             };
             let output = watches.advance(&changes, Version(self.zxid)).into_iter();
@@ -126,14 +128,22 @@ impl Runner for ScriptRunner {
                 let (path, version) = (path.clone(), ANY_VERSION);
                 (client, self.step(client, Step::Delete { path, version }))
             }
-            ScriptCommand::Get { client, path } => (client, self.tree.look(&Query::Data(path.clone())).told),
+            ScriptCommand::Get { client, path } => {
+                (client, self.tree.query_decoded(&Query::Data(path.clone())).output)
+            }
             ScriptCommand::Exists { client, path } => {
                 self.client(client).1.watch_data(path);
-                (client, self.tree.look(&Query::Exists(path.clone())).told)
+                (
+                    client,
+                    self.tree.query_decoded(&Query::Exists(path.clone())).output,
+                )
             }
             ScriptCommand::Children { client, path } => {
                 self.client(client).1.watch_children(path);
-                (client, self.tree.look(&Query::Children(path.clone())).told)
+                (
+                    client,
+                    self.tree.query_decoded(&Query::Children(path.clone())).output,
+                )
             }
             ScriptCommand::Close(client) => {
                 let (session, _) = self.clients.remove(client).ok_or("there is no such client")?;
@@ -141,10 +151,12 @@ impl Runner for ScriptRunner {
             }
         };
         let response = match output {
-            Ok(Told::Created(path, _)) => format!("created {path}"),
-            Ok(Told::Stat(stat)) => format!("version {}", stat.version),
-            Ok(Told::Data(data, stat)) => format!("{:?}, version {}", String::from_utf8(data)?, stat.version),
-            Ok(Told::Children(names, _)) => format!("children {}", names.join(" ")),
+            Ok(Output::Created(path, _)) => format!("created {path}"),
+            Ok(Output::Stat(stat)) => format!("version {}", stat.version),
+            Ok(Output::Data(data, stat)) => {
+                format!("{:?}, version {}", String::from_utf8(data)?, stat.version)
+            }
+            Ok(Output::Children(names, _)) => format!("children {}", names.join(" ")),
             Ok(other) => format!("{other:?}"),
             Err(error) => format!("refused, {error:?}"),
         };

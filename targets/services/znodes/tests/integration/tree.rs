@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 use splitbrain_consensus::{StateMachine, Version};
-use splitbrain_znodes::{ANY_VERSION, Command, Create, Error, Mutant, Query, Step, Told, Znodes};
+use splitbrain_znodes::{ANY_VERSION, Command, Create, Error, Mutant, Output, Query, Step, Znodes};
 
 /// A tree that is given commands one after the other, with a session.
 struct Tree {
@@ -22,35 +22,35 @@ impl Tree {
         tree
     }
 
-    fn execute(&mut self, command: &Command) -> Result<Told, Error> {
+    fn execute(&mut self, command: &Command) -> Result<Output, Error> {
         self.version += 1;
-        self.state.execute(Version(self.version), command).told
+        self.state.execute(Version(self.version), command).output
     }
 
     fn begin(&mut self) -> u64 {
         match self.execute(&Command::Begin { timeout_ms: 1 }) {
-            Ok(Told::Session(id)) => id,
+            Ok(Output::Session(id)) => id,
             other => panic!("{other:?}"),
         }
     }
 
-    fn steps_of(&mut self, session: u64, steps: Vec<Step>) -> Vec<Result<Told, Error>> {
+    fn steps_of(&mut self, session: u64, steps: Vec<Step>) -> Vec<Result<Output, Error>> {
         let command = Command::Do {
             session,
             at_ms: 0,
             steps,
         };
         match self.execute(&command) {
-            Ok(Told::All(all)) => all,
+            Ok(Output::All(all)) => all,
             other => panic!("{other:?}"),
         }
     }
 
-    fn steps(&mut self, steps: Vec<Step>) -> Vec<Result<Told, Error>> {
+    fn steps(&mut self, steps: Vec<Step>) -> Vec<Result<Output, Error>> {
         self.steps_of(self.session, steps)
     }
 
-    fn step(&mut self, step: Step) -> Result<Told, Error> {
+    fn step(&mut self, step: Step) -> Result<Output, Error> {
         self.steps(vec![step]).remove(0)
     }
 
@@ -62,21 +62,21 @@ impl Tree {
             ..Create::default()
         });
         match self.step(create) {
-            Ok(Told::Created(path, _)) => path,
+            Ok(Output::Created(path, _)) => path,
             other => panic!("{other:?}"),
         }
     }
 
     fn children(&self, path: &str) -> Vec<String> {
-        match self.state.look(&Query::Children(path.into())).told {
-            Ok(Told::Children(names, _)) => names,
+        match self.state.query_decoded(&Query::Children(path.into())).output {
+            Ok(Output::Children(names, _)) => names,
             other => panic!("{other:?}"),
         }
     }
 
     fn data(&self, path: &str) -> Result<String, Error> {
-        match self.state.look(&Query::Data(path.into())).told? {
-            Told::Data(data, _) => Ok(String::from_utf8(data).unwrap()),
+        match self.state.query_decoded(&Query::Data(path.into())).output? {
+            Output::Data(data, _) => Ok(String::from_utf8(data).unwrap()),
             other => panic!("{other:?}"),
         }
     }
@@ -141,7 +141,7 @@ fn multi_is_atomic() {
         assert_eq!(tree.children("/a").is_empty(), !survives);
         if !survives {
             // Equal except for the current version.
-            let changes = |state: &Znodes| state.look(&Query::Changes(Version(0))).told;
+            let changes = |state: &Znodes| state.query_decoded(&Query::Changes(Version(0))).output;
             assert_eq!(changes(&tree.state), changes(&before));
         }
     }
@@ -245,7 +245,7 @@ proptest! {
                 let query = ["/", "/a", "/b", "/a/c", "/a/d"].map(|path| Query::Data(path.into()));
                 let children = ["/", "/a"].map(|path| Query::Children(path.into()));
                 let query = Query::All(query.into_iter().chain(children).collect());
-                (tree.state.look(&query).told, tree.state.look(&Query::Changes(Version(0))).told)
+                (tree.state.query_decoded(&query).output, tree.state.query_decoded(&Query::Changes(Version(0))).output)
             };
             let before = state(&tree);
             if tree.steps(steps).iter().any(Result::is_err) {
@@ -256,8 +256,8 @@ proptest! {
         copy.restore(&tree.state.snapshot()).unwrap();
         prop_assert_eq!(&copy, &tree.state);
         tree.execute(&Command::Close(tree.session)).unwrap();
-        let owned = |path: &str| match tree.state.look(&Query::Exists(path.into())).told {
-            Ok(Told::Stat(stat)) => stat.owner,
+        let owned = |path: &str| match tree.state.query_decoded(&Query::Exists(path.into())).output {
+            Ok(Output::Stat(stat)) => stat.owner,
             _ => 0,
         };
         prop_assert!(["/a", "/b", "/a/c", "/a/d"].into_iter().all(|path| owned(path) == 0));

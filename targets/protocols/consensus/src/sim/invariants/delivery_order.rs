@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use super::Broken;
-use crate::{NodeId, Version, Words};
+use super::Violation;
+use crate::{NodeId, Terminology, Version};
 
 #[derive(Debug)]
 pub(super) struct DeliveryOrder {
-    words: Words,
+    terminology: Terminology,
     in_order: bool,
     /// For each node, the last version applied in this incarnation. With out-of-order application, the
     /// version of the restored snapshot.
@@ -19,9 +19,9 @@ pub(super) struct DeliveryOrder {
 }
 
 impl DeliveryOrder {
-    pub(super) fn new(nodes: u16, words: Words, in_order: bool) -> Self {
+    pub(super) fn new(nodes: u16, terminology: Terminology, in_order: bool) -> Self {
         Self {
-            words,
+            terminology,
             in_order,
             last: vec![Version(0); nodes.into()],
             since: vec![BTreeSet::new(); nodes.into()],
@@ -35,38 +35,38 @@ impl DeliveryOrder {
 
     /// Records that a node restored a snapshot.
     pub(super) fn restored(&mut self, node: NodeId, version: Version) {
-        let place = usize::from(node.0) - 1;
-        self.last[place] = version;
-        self.since[place].clear();
+        let index = usize::from(node.0) - 1;
+        self.last[index] = version;
+        self.since[index].clear();
     }
 
-    pub(super) fn applied(&mut self, node: NodeId, version: Version) -> Result<(), Broken> {
-        let place = usize::from(node.0) - 1;
-        let last = self.last[place];
+    pub(super) fn applied(&mut self, node: NodeId, version: Version) -> Result<(), Violation> {
+        let index = usize::from(node.0) - 1;
+        let last = self.last[index];
         let is_new = match self.in_order {
             true => {
-                self.last[place] = version;
+                self.last[index] = version;
                 true
             }
-            false => self.since[place].insert(version),
+            false => self.since[index].insert(version),
         };
         if version > last && is_new {
             return Ok(());
         }
-        let place = self.words.place;
+        let format_position = self.terminology.format_position;
         if !is_new {
-            let what = format!("{node} applied the entry at {} twice", place(version));
-            return Err(Broken {
+            let description = format!("{node} applied the entry at {} twice", format_position(version));
+            return Err(Violation {
                 invariant: "delivery-order",
-                what,
+                description,
             });
         }
-        Err(Broken {
+        Err(Violation {
             invariant: "delivery-order",
-            what: format!(
+            description: format!(
                 "{node} applied the entry at {} after the entry at {}",
-                place(version),
-                place(last)
+                format_position(version),
+                format_position(last)
             ),
         })
     }
@@ -75,11 +75,11 @@ impl DeliveryOrder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariants::WORDS;
+    use crate::sim::invariants::TERMINOLOGY;
 
     #[test]
     fn out_of_order_commands_are_detected_within_an_incarnation() {
-        let mut invariant = DeliveryOrder::new(2, WORDS, true);
+        let mut invariant = DeliveryOrder::new(2, TERMINOLOGY, true);
         let node = NodeId(2);
         assert!(invariant.applied(node, Version(3)).is_ok());
         assert!(invariant.applied(node, Version(7)).is_ok());
@@ -91,7 +91,7 @@ mod tests {
     }
     #[test]
     fn unordered_commands_are_applied_at_most_once() {
-        let mut invariant = DeliveryOrder::new(1, WORDS, false);
+        let mut invariant = DeliveryOrder::new(1, TERMINOLOGY, false);
         let node = NodeId(1);
         invariant.restored(node, Version(2));
         assert!(invariant.applied(node, Version(5)).is_ok());

@@ -1,17 +1,17 @@
 //! Leader completeness: an entry committed in some term is in the log of the leader of every later term (Raft
 //! §5.4).
 
-use super::{Broken, Committed, is_same};
-use crate::{Inspect, NodeId, Words};
+use super::{Committed, Violation, is_same};
+use crate::{Inspect, NodeId, Terminology};
 
 #[derive(Debug)]
 pub(super) struct LeaderCompleteness {
-    words: Words,
+    terminology: Terminology,
 }
 
 impl LeaderCompleteness {
-    pub(super) fn new(words: Words) -> Self {
-        Self { words }
+    pub(super) fn new(terminology: Terminology) -> Self {
+        Self { terminology }
     }
 
     pub(super) fn elected<C: Inspect>(
@@ -20,30 +20,30 @@ impl LeaderCompleteness {
         term: u64,
         core: &C,
         committed: &Committed,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         // Entries that the new leader has compacted were already checked when they were committed.
         for position in core.base() + 1..=committed.last() {
             let Some(entry) = committed.get(position) else {
                 continue;
             };
-            let is_held = |held| is_same(held, entry.view, self.words);
+            let is_held = |held| is_same(held, entry.view, self.terminology);
             if entry.in_term >= term || core.entry(position).is_some_and(is_held) {
                 continue;
             }
-            let Words {
+            let Terminology {
                 entry: noun,
                 term: of,
-                place,
+                format_position,
                 ..
-            } = self.words;
-            let what = format!(
+            } = self.terminology;
+            let description = format!(
                 "{node} leads {of} {term} without the {noun} at {}, committed in {of} {}",
-                place(entry.view.version),
+                format_position(entry.view.version),
                 entry.in_term
             );
-            return Err(Broken {
-                invariant: self.words.leader_completeness,
-                what,
+            return Err(Violation {
+                invariant: self.terminology.leader_completeness,
+                description,
             });
         }
         Ok(())
@@ -53,13 +53,13 @@ impl LeaderCompleteness {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariants::{CommittedEntry, WORDS};
+    use crate::sim::invariants::{CommittedEntry, TERMINOLOGY};
     use crate::{EntryView, Promise, Version};
 
     struct Log(Vec<EntryView>);
 
     impl Inspect for Log {
-        const WORDS: Words = WORDS;
+        const TERMINOLOGY: Terminology = TERMINOLOGY;
         fn entry(&self, position: u64) -> Option<EntryView> {
             self.0.get(usize::try_from(position).ok()? - 1).copied()
         }
@@ -97,7 +97,7 @@ mod tests {
         let committed = Committed {
             entries: vec![entry(7, 1), entry(8, 3)],
         };
-        let invariant = LeaderCompleteness::new(WORDS);
+        let invariant = LeaderCompleteness::new(TERMINOLOGY);
         let elected = |log, term| invariant.elected(NodeId(1), term, &Log(log), &committed);
         assert!(elected(vec![view(7), view(8)], 4).is_ok());
         assert!(

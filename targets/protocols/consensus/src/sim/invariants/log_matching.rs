@@ -7,21 +7,21 @@
 
 use rustc_hash::FxHashMap;
 
-use super::Broken;
-use crate::{EntryView, NodeId, Words};
+use super::Violation;
+use crate::{EntryView, NodeId, Terminology};
 
 #[derive(Debug)]
 pub(super) struct LogMatching {
-    words: Words,
+    terminology: Terminology,
     /// Maps a zero-based position and a term to the entry's digest and, if observed, the term of its
     /// predecessor.
     entries: FxHashMap<(usize, u64), (u64, Option<u64>)>,
 }
 
 impl LogMatching {
-    pub(super) fn new(words: Words) -> Self {
+    pub(super) fn new(terminology: Terminology) -> Self {
         Self {
-            words,
+            terminology,
             entries: FxHashMap::default(),
         }
     }
@@ -32,7 +32,7 @@ impl LogMatching {
         node: NodeId,
         log: &[EntryView],
         changed_from: usize,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         for (at, entry) in log.iter().enumerate().skip(changed_from) {
             let before = at
                 .checked_sub(1)
@@ -48,21 +48,21 @@ impl LogMatching {
             };
             known.1 = known.1.or(before);
             if known.0 != entry.digest || !agrees {
-                let Words {
+                let Terminology {
                     entry: noun,
                     term,
-                    place,
+                    format_position,
                     ..
-                } = self.words;
-                let what = format!(
+                } = self.terminology;
+                let description = format!(
                     "{node} holds at {} an {noun} of {term} {} that differs from another node's, or follows another \
                      {noun}",
-                    place(entry.version),
+                    format_position(entry.version),
                     entry.term
                 );
-                return Err(Broken {
-                    invariant: self.words.log_matching,
-                    what,
+                return Err(Violation {
+                    invariant: self.terminology.log_matching,
+                    description,
                 });
             }
         }
@@ -74,7 +74,7 @@ impl LogMatching {
 mod tests {
     use super::*;
     use crate::Version;
-    use crate::sim::invariants::WORDS;
+    use crate::sim::invariants::TERMINOLOGY;
 
     fn log(entries: &[(u64, u64)]) -> Vec<EntryView> {
         entries
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn equal_positions_hold_equal_entries() {
-        let mut invariant = LogMatching::new(WORDS);
+        let mut invariant = LogMatching::new(TERMINOLOGY);
         assert!(invariant.check(NodeId(1), &log(&[(1, 7), (1, 8)]), 0).is_ok());
         assert!(invariant.check(NodeId(2), &log(&[(1, 7), (2, 9)]), 0).is_ok());
         assert!(invariant.check(NodeId(3), &log(&[(1, 7), (1, 9)]), 0).is_err());
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn equal_entries_follow_equal_logs() {
-        let mut invariant = LogMatching::new(WORDS);
+        let mut invariant = LogMatching::new(TERMINOLOGY);
         assert!(invariant.check(NodeId(1), &log(&[(1, 7), (3, 8)]), 0).is_ok());
         assert!(invariant.check(NodeId(2), &log(&[(2, 7), (3, 8)]), 0).is_err());
     }

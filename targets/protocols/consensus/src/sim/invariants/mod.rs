@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 
 use rustc_hash::FxBuildHasher;
 
-use crate::{EntryView, Incarnation, Inspect, NodeId, Protocol, Role, Version, Words};
+use crate::{EntryView, Incarnation, Inspect, NodeId, Protocol, Role, Terminology, Version};
 
 use delivery_order::DeliveryOrder;
 use leader_completeness::LeaderCompleteness;
@@ -24,11 +24,11 @@ use state_machine_safety::StateMachineSafety;
 
 /// An invariant violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct Violation {
     /// The invariant's name, such as `one-leader`.
     pub invariant: &'static str,
     /// A one-sentence description of the violation.
-    pub what: String,
+    pub description: String,
 }
 
 /// A digest that is the same in every run.
@@ -61,8 +61,8 @@ impl Committed {
 
 /// Whether two entries are the same. If each slot is decided independently, a later leader proposes an
 /// accepted value again in its own term (Lamport, *Paxos Made Simple*, §2.2), so the terms may differ.
-fn is_same(one: EntryView, other: EntryView, words: Words) -> bool {
-    let terms_agree = one.term == other.term || !words.has_log_matching;
+fn is_same(one: EntryView, other: EntryView, terminology: Terminology) -> bool {
+    let terms_agree = one.term == other.term || !terminology.has_log_matching;
     (one.version, one.digest) == (other.version, other.digest) && terms_agree
 }
 
@@ -103,16 +103,20 @@ pub(super) struct Invariants {
 }
 
 impl Invariants {
-    pub(super) fn new(nodes: u16, words: Words, in_order: bool) -> Self {
+    pub(super) fn new(nodes: u16, terminology: Terminology, in_order: bool) -> Self {
         Self {
             nodes: vec![LastSeen::default(); nodes.into()],
             committed: Committed::default(),
-            one_leader: OneLeader::new(words),
-            log_matching: words.has_log_matching.then(|| LogMatching::new(words)),
-            leader_completeness: LeaderCompleteness::new(words),
-            state_machine_safety: StateMachineSafety::new(words),
-            primary_order: words.has_primary_order.then(|| PrimaryOrder::new(words)),
-            delivery_order: DeliveryOrder::new(nodes, words, in_order),
+            one_leader: OneLeader::new(terminology),
+            log_matching: terminology
+                .has_log_matching
+                .then(|| LogMatching::new(terminology)),
+            leader_completeness: LeaderCompleteness::new(terminology),
+            state_machine_safety: StateMachineSafety::new(terminology),
+            primary_order: terminology
+                .has_primary_order
+                .then(|| PrimaryOrder::new(terminology)),
+            delivery_order: DeliveryOrder::new(nodes, terminology, in_order),
         }
     }
 
@@ -123,7 +127,12 @@ impl Invariants {
     }
 
     /// A node applied a command.
-    pub(super) fn applied(&mut self, node: NodeId, version: Version, command: &[u8]) -> Result<(), Broken> {
+    pub(super) fn applied(
+        &mut self,
+        node: NodeId,
+        version: Version,
+        command: &[u8],
+    ) -> Result<(), Violation> {
         self.delivery_order.applied(node, version)?;
         self.state_machine_safety.applied(node, version, digest(&command))
     }
@@ -134,12 +143,12 @@ impl Invariants {
         node: NodeId,
         version: Version,
         state: &[u8],
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         self.state_machine_safety.state_at(node, version, digest(&state))
     }
 
     /// A node restored a snapshot, either its own or another node's.
-    pub(super) fn restored(&mut self, node: NodeId, version: Version, state: &[u8]) -> Result<(), Broken> {
+    pub(super) fn restored(&mut self, node: NodeId, version: Version, state: &[u8]) -> Result<(), Violation> {
         self.delivery_order.restored(node, version);
         self.state_machine_safety.state_at(node, version, digest(&state))
     }
@@ -150,7 +159,7 @@ impl Invariants {
         node: NodeId,
         incarnation: Incarnation,
         core: &P,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         let status = core.status();
         let (base, last) = (core.base(), core.last());
         let now = NodeState {
@@ -243,10 +252,10 @@ fn refresh_log<C: Inspect>(log: &mut [EntryView], core: &C, places: RangeInclusi
 
 /// Raft's terminology, for tests.
 #[cfg(test)]
-const WORDS: Words = Words {
+const TERMINOLOGY: Terminology = Terminology {
     term: "term",
     entry: "entry",
-    place: |version| format!("index {}", version.0),
+    format_position: |version| format!("index {}", version.0),
     elected: "elected",
     one_leader: "one-leader",
     log_matching: "log-matching",

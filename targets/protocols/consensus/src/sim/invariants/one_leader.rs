@@ -4,19 +4,19 @@
 
 use std::collections::BTreeMap;
 
-use super::Broken;
-use crate::{Incarnation, NodeId, Words};
+use super::Violation;
+use crate::{Incarnation, NodeId, Terminology};
 
 #[derive(Debug)]
 pub(super) struct OneLeader {
-    words: Words,
+    terminology: Terminology,
     by_term: BTreeMap<u64, (NodeId, Incarnation)>,
 }
 
 impl OneLeader {
-    pub(super) fn new(words: Words) -> Self {
+    pub(super) fn new(terminology: Terminology) -> Self {
         Self {
-            words,
+            terminology,
             by_term: BTreeMap::new(),
         }
     }
@@ -26,22 +26,22 @@ impl OneLeader {
         self.by_term.get(&term) == Some(&leader)
     }
 
-    pub(super) fn elected(&mut self, leader: (NodeId, Incarnation), term: u64) -> Result<(), Broken> {
+    pub(super) fn elected(&mut self, leader: (NodeId, Incarnation), term: u64) -> Result<(), Violation> {
         let first = *self.by_term.entry(term).or_insert(leader);
         if first == leader {
             return Ok(());
         }
         let (first, node) = (first.0, leader.0);
-        let Words {
+        let Terminology {
             elected, term: noun, ..
-        } = self.words;
-        let what = match first == node {
+        } = self.terminology;
+        let description = match first == node {
             true => format!("{node} was {elected} in {noun} {term} both before and after a restart"),
             false => format!("{first} and {node} were both {elected} in {noun} {term}"),
         };
-        Err(Broken {
-            invariant: self.words.one_leader,
-            what,
+        Err(Violation {
+            invariant: self.terminology.one_leader,
+            description,
         })
     }
 }
@@ -49,11 +49,11 @@ impl OneLeader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariants::WORDS;
+    use crate::sim::invariants::TERMINOLOGY;
 
     #[test]
     fn a_second_leader_of_a_term_is_noticed() {
-        let mut invariant = OneLeader::new(WORDS);
+        let mut invariant = OneLeader::new(TERMINOLOGY);
         let leader = |node, incarnation| (NodeId(node), Incarnation(incarnation));
         assert!(invariant.elected(leader(1, 1), 1).is_ok());
         assert!(invariant.elected(leader(2, 1), 2).is_ok());

@@ -7,12 +7,12 @@
 
 use rustc_hash::FxHashMap;
 
-use super::Broken;
-use crate::{EntryView, NodeId, Words};
+use super::Violation;
+use crate::{EntryView, NodeId, Terminology};
 
 #[derive(Debug)]
 pub(super) struct PrimaryOrder {
-    words: Words,
+    terminology: Terminology,
     /// Maps an epoch and a digest to the transaction's zero-based index in its primary's broadcast order.
     broadcasts: FxHashMap<(u64, u64), u64>,
     /// The number of broadcasts in each epoch.
@@ -20,9 +20,9 @@ pub(super) struct PrimaryOrder {
 }
 
 impl PrimaryOrder {
-    pub(super) fn new(words: Words) -> Self {
+    pub(super) fn new(terminology: Terminology) -> Self {
         Self {
-            words,
+            terminology,
             broadcasts: FxHashMap::default(),
             counts: FxHashMap::default(),
         }
@@ -36,7 +36,7 @@ impl PrimaryOrder {
         log: &[EntryView],
         changed_from: usize,
         leads: impl Fn(u64) -> bool,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         for (at, entry) in log.iter().enumerate().skip(changed_from) {
             // Entries of epoch 0 were never observed, because a snapshot replaced them.
             if entry.term == 0 {
@@ -49,7 +49,7 @@ impl PrimaryOrder {
                 *count += 1;
             }
             let Some(number) = self.broadcasts.get(&key).copied() else {
-                return self.broken(
+                return self.violation(
                     "integrity",
                     node,
                     entry,
@@ -62,12 +62,12 @@ impl PrimaryOrder {
                 .filter(|before| before.term != 0);
             match before {
                 Some(before) if before.term > entry.term => {
-                    return self.broken("primary-order", node, entry, "after one from a later epoch");
+                    return self.violation("primary-order", node, entry, "after one from a later epoch");
                 }
                 Some(before) if before.term == entry.term => {
                     let previous = self.broadcasts.get(&(before.term, before.digest));
                     if previous.map(|previous| previous + 1) != Some(number) {
-                        return self.broken(
+                        return self.violation(
                             "primary-order",
                             node,
                             entry,
@@ -76,7 +76,7 @@ impl PrimaryOrder {
                     }
                 }
                 _ if number != 0 && (before.is_some() || at == 0) => {
-                    return self.broken(
+                    return self.violation(
                         "primary-order",
                         node,
                         entry,
@@ -89,18 +89,26 @@ impl PrimaryOrder {
         Ok(())
     }
 
-    fn broken(
+    fn violation(
         &self,
         invariant: &'static str,
         node: NodeId,
         entry: &EntryView,
         how: &str,
-    ) -> Result<(), Broken> {
-        let Words {
-            entry: noun, place, ..
-        } = self.words;
-        let what = format!("{node} holds the {noun} at {}, {how}", place(entry.version));
-        Err(Broken { invariant, what })
+    ) -> Result<(), Violation> {
+        let Terminology {
+            entry: noun,
+            format_position,
+            ..
+        } = self.terminology;
+        let description = format!(
+            "{node} holds the {noun} at {}, {how}",
+            format_position(entry.version)
+        );
+        Err(Violation {
+            invariant,
+            description,
+        })
     }
 }
 
@@ -108,7 +116,7 @@ impl PrimaryOrder {
 mod tests {
     use super::*;
     use crate::Version;
-    use crate::sim::invariants::WORDS;
+    use crate::sim::invariants::TERMINOLOGY;
 
     fn log(entries: &[(u64, u64)]) -> Vec<EntryView> {
         let entry = |(term, digest): &(u64, u64)| EntryView {
@@ -121,7 +129,7 @@ mod tests {
 
     /// Two epochs: in each, a leader broadcasts two transactions.
     fn two_epochs() -> PrimaryOrder {
-        let mut invariant = PrimaryOrder::new(WORDS);
+        let mut invariant = PrimaryOrder::new(TERMINOLOGY);
         let first = log(&[(1, 10), (1, 11)]);
         let second = log(&[(1, 10), (2, 20), (2, 21)]);
         assert!(invariant.check(NodeId(1), &first, 0, |term| term == 1).is_ok());
@@ -129,33 +137,33 @@ mod tests {
         invariant
     }
 
-    fn broken(entries: &[(u64, u64)]) -> Option<&'static str> {
+    fn violation(entries: &[(u64, u64)]) -> Option<&'static str> {
         let found = two_epochs().check(NodeId(3), &log(entries), 0, |_| false);
-        found.err().map(|broken| broken.invariant)
+        found.err().map(|violation| violation.invariant)
     }
 
     #[test]
     fn followers_hold_what_leaders_broadcast_in_their_order() {
-        assert_eq!(broken(&[(1, 10), (1, 11), (2, 20), (2, 21)]), None);
+        assert_eq!(violation(&[(1, 10), (1, 11), (2, 20), (2, 21)]), None);
         assert_eq!(
-            broken(&[(0, 0), (2, 21)]),
+            violation(&[(0, 0), (2, 21)]),
             None,
             "a snapshot stands for what came before"
         );
-        assert_eq!(broken(&[(1, 10), (2, 22)]), Some("integrity"));
+        assert_eq!(violation(&[(1, 10), (2, 22)]), Some("integrity"));
         assert_eq!(
-            broken(&[(1, 10), (2, 21)]),
+            violation(&[(1, 10), (2, 21)]),
             Some("primary-order"),
             "a gap at the start of an epoch"
         );
         assert_eq!(
-            broken(&[(1, 11)]),
+            violation(&[(1, 11)]),
             Some("primary-order"),
             "a gap at the start of all"
         );
-        assert_eq!(broken(&[(1, 11), (1, 10)]), Some("primary-order"), "swapped");
+        assert_eq!(violation(&[(1, 11), (1, 10)]), Some("primary-order"), "swapped");
         assert_eq!(
-            broken(&[(1, 10), (2, 20), (1, 11)]),
+            violation(&[(1, 10), (2, 20), (1, 11)]),
             Some("primary-order"),
             "epochs swapped"
         );

@@ -5,21 +5,21 @@ use std::ops::RangeInclusive;
 
 use rustc_hash::FxHashMap;
 
-use super::{Broken, Committed, CommittedEntry, is_same};
-use crate::{EntryView, NodeId, Version, Words};
+use super::{Committed, CommittedEntry, Violation, is_same};
+use crate::{EntryView, NodeId, Terminology, Version};
 
 #[derive(Debug)]
 pub(super) struct StateMachineSafety {
-    words: Words,
+    terminology: Terminology,
     applied: FxHashMap<Version, u64>,
     /// A digest of the entire state at each version.
     states: FxHashMap<Version, u64>,
 }
 
 impl StateMachineSafety {
-    pub(super) fn new(words: Words) -> Self {
+    pub(super) fn new(terminology: Terminology) -> Self {
         Self {
-            words,
+            terminology,
             applied: FxHashMap::default(),
             states: FxHashMap::default(),
         }
@@ -34,7 +34,7 @@ impl StateMachineSafety {
         newly_committed: RangeInclusive<u64>,
         log: &[EntryView],
         committed: &mut Committed,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), Violation> {
         for position in newly_committed {
             let held = usize::try_from(position - 1).ok().and_then(|at| log.get(at));
             // Entries that arrived in a snapshot were never observed in this log.
@@ -46,26 +46,29 @@ impl StateMachineSafety {
                     committed.entries.push(CommittedEntry { view, in_term: term });
                 }
                 None => {}
-                Some(known) if is_same(known.view, view, self.words) => {}
-                Some(_) if !self.words.has_log_matching => {
-                    let (noun, place) = (self.words.entry, (self.words.place)(view.version));
-                    return self.broken(format!(
-                        "{node} committed a different {noun} at {place} than was committed there before"
+                Some(known) if is_same(known.view, view, self.terminology) => {}
+                Some(_) if !self.terminology.has_log_matching => {
+                    let (noun, position) = (
+                        self.terminology.entry,
+                        (self.terminology.format_position)(view.version),
+                    );
+                    return self.violation(format!(
+                        "{node} committed a different {noun} at {position} than was committed there before"
                     ));
                 }
                 Some(known) => {
-                    let Words {
+                    let Terminology {
                         entry: noun,
                         term: of,
-                        place,
+                        format_position,
                         ..
-                    } = self.words;
-                    return self.broken(format!(
+                    } = self.terminology;
+                    return self.violation(format!(
                         "{node} committed an {noun} of {of} {} at {}, where one of {of} {} at {} was committed before",
                         view.term,
-                        place(view.version),
+                        format_position(view.version),
                         known.view.term,
-                        place(known.view.version)
+                        format_position(known.view.version)
                     ));
                 }
             }
@@ -74,30 +77,30 @@ impl StateMachineSafety {
     }
 
     /// Checks a snapshot that a node took or restored at `version`.
-    pub(super) fn state_at(&mut self, node: NodeId, version: Version, digest: u64) -> Result<(), Broken> {
+    pub(super) fn state_at(&mut self, node: NodeId, version: Version, digest: u64) -> Result<(), Violation> {
         if *self.states.entry(version).or_insert(digest) == digest {
             return Ok(());
         }
-        let place = (self.words.place)(version);
-        self.broken(format!(
-            "{node} has a snapshot at {place} that differs from another at the same position"
+        let position = (self.terminology.format_position)(version);
+        self.violation(format!(
+            "{node} has a snapshot at {position} that differs from another at the same position"
         ))
     }
 
-    pub(super) fn applied(&mut self, node: NodeId, version: Version, digest: u64) -> Result<(), Broken> {
+    pub(super) fn applied(&mut self, node: NodeId, version: Version, digest: u64) -> Result<(), Violation> {
         if *self.applied.entry(version).or_insert(digest) == digest {
             return Ok(());
         }
-        let place = (self.words.place)(version);
-        self.broken(format!(
-            "{node} applied a different command at {place} than was applied there before"
+        let position = (self.terminology.format_position)(version);
+        self.violation(format!(
+            "{node} applied a different command at {position} than was applied there before"
         ))
     }
 
-    fn broken(&self, what: String) -> Result<(), Broken> {
-        Err(Broken {
-            invariant: self.words.agreement,
-            what,
+    fn violation(&self, description: String) -> Result<(), Violation> {
+        Err(Violation {
+            invariant: self.terminology.agreement,
+            description,
         })
     }
 }
@@ -105,7 +108,7 @@ impl StateMachineSafety {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::invariants::WORDS;
+    use crate::sim::invariants::TERMINOLOGY;
 
     #[test]
     fn what_is_committed_once_is_committed_for_all() {
@@ -114,7 +117,7 @@ mod tests {
             version: Version(digest),
             digest,
         };
-        let (invariant, mut committed) = (StateMachineSafety::new(WORDS), Committed::default());
+        let (invariant, mut committed) = (StateMachineSafety::new(TERMINOLOGY), Committed::default());
         let mut commit = |node, log: &[EntryView], up_to| {
             invariant.committed(NodeId(node), 1, 1..=up_to, log, &mut committed)
         };
@@ -125,16 +128,16 @@ mod tests {
 
     #[test]
     fn independent_slots_may_hold_one_value_under_different_terms() {
-        let words = Words {
+        let terminology = Terminology {
             has_log_matching: false,
-            ..WORDS
+            ..TERMINOLOGY
         };
         let held = |term, digest| EntryView {
             term,
             version: Version(1),
             digest,
         };
-        let (invariant, mut committed) = (StateMachineSafety::new(words), Committed::default());
+        let (invariant, mut committed) = (StateMachineSafety::new(terminology), Committed::default());
         let mut commit =
             |node, view: EntryView| invariant.committed(NodeId(node), 9, 1..=1, &[view], &mut committed);
         assert!(commit(1, held(1, 7)).is_ok());
@@ -144,7 +147,7 @@ mod tests {
 
     #[test]
     fn what_is_applied_once_is_applied_by_all() {
-        let mut invariant = StateMachineSafety::new(WORDS);
+        let mut invariant = StateMachineSafety::new(TERMINOLOGY);
         assert!(invariant.applied(NodeId(1), Version(3), 7).is_ok());
         assert!(invariant.applied(NodeId(2), Version(3), 7).is_ok());
         assert!(invariant.applied(NodeId(2), Version(3), 8).is_err());

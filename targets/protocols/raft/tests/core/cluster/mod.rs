@@ -13,16 +13,16 @@ use splitbrain_consensus::{Incarnation, NodeId, RequestId, Status};
 use splitbrain_raft::message::{Entry, Index, Message, Payload, Record, Term};
 use splitbrain_raft::{Mutant, Options, Raft};
 pub(crate) use splitbrain_stage::n;
-use splitbrain_stage::{Act, Envelope, Event, Names, Stage};
+use splitbrain_stage::{Envelope, Event, TestAdapter, TestCluster, TextStore};
 
-pub(crate) type Cluster = Stage<RaftAct>;
+pub(crate) type Cluster = TestCluster<RaftAct>;
 
 pub(crate) struct RaftAct;
 
-impl Act for RaftAct {
+impl TestAdapter for RaftAct {
     type Core = Raft;
-    type Machine = Names;
-    type Order = orders::Order;
+    type Machine = TextStore;
+    type ScriptCommand = orders::ScriptCommand;
 
     const DROPS_WHEN_SENT: bool = true;
     const IS_STRICT: bool = true;
@@ -31,7 +31,7 @@ impl Act for RaftAct {
         Some(story::message(message))
     }
 
-    fn stance(status: &Status) -> String {
+    fn format_role(status: &Status) -> String {
         story::role(status)
     }
 
@@ -54,27 +54,27 @@ impl Act for RaftAct {
                     );
                 }
                 if cluster.is_cut(id, envelope.to) {
-                    cluster.tell(format!("  {}, but the link is cut", describe(envelope)));
+                    cluster.trace(format!("  {}, but the link is cut", describe(envelope)));
                 }
             }
-            Event::Misses(envelope) => cluster.tell(format!("{} is lost", describe(envelope))),
-            Event::Writes(records, replace) if cluster.sync_by_hand => {
+            Event::Drops(envelope) => cluster.trace(format!("{} is lost", describe(envelope))),
+            Event::Writes(records, replace) if cluster.manual_sync => {
                 let verb = if replace {
                     "replaces its records by"
                 } else {
                     "writes"
                 };
-                cluster.tell(format!(
+                cluster.trace(format!(
                     "  {id} {verb} {}",
                     story::list(records.iter().map(story::record))
                 ));
             }
-            Event::Synced if cluster.sync_by_hand => cluster.tell(format!("  {id} synced")),
+            Event::Synced if cluster.manual_sync => cluster.trace(format!("  {id} synced")),
             Event::Stepped(before) => {
                 let committed = cluster.status(id).committed;
                 assert!(committed >= before.committed, "the commit index decreased");
                 if committed != before.committed {
-                    cluster.tell(format!("  {id} commits up to {}", committed.0));
+                    cluster.trace(format!("  {id} commits up to {}", committed.0));
                 }
             }
             Event::Settled if is_clean => cluster
@@ -84,8 +84,8 @@ impl Act for RaftAct {
         }
     }
 
-    fn carry_out(cluster: &mut Cluster, order: &orders::Order) {
-        orders::carry_out(cluster, order);
+    fn execute(cluster: &mut Cluster, order: &orders::ScriptCommand) {
+        orders::execute(cluster, order);
     }
 }
 

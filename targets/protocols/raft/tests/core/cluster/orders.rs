@@ -1,12 +1,12 @@
 //! The script commands that are specific to Raft.
 
 use splitbrain_consensus::NodeId;
-use splitbrain_stage::{Node, which};
+use splitbrain_stage::{Node, message_filter};
 
 use super::{Cluster, RaftCluster, describe, story};
 
 #[derive(goldenscript::Command)]
-pub(crate) enum Order {
+pub(crate) enum ScriptCommand {
     /// Restarts a node from a disk with entries of these terms: `disk n1 term=3 1 1 2`.
     Disk {
         node: Node,
@@ -61,34 +61,36 @@ pub(crate) enum Order {
     Terms,
 }
 
-pub(super) fn carry_out(cluster: &mut Cluster, order: &Order) {
+pub(super) fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
     let ids = |nodes: &[Node]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
     let rejected = |accepted: bool| (!accepted).then(|| "  not taken up".to_owned());
     let mut lines = Vec::new();
     match order {
-        Order::Disk {
+        ScriptCommand::Disk {
             node,
             entries,
             term,
             vote,
         } => cluster.start_with_log(node.0, *term, vote.map(|node| node.0), entries),
-        Order::DisksAtOnce => cluster.sync_by_hand = false,
-        Order::Elect(node) => cluster.elect(node.0),
-        Order::Step {
+        ScriptCommand::DisksAtOnce => cluster.manual_sync = false,
+        ScriptCommand::Elect(node) => cluster.elect(node.0),
+        ScriptCommand::Step {
             from,
             to,
             kind,
             count,
-        } => cluster.step(&which(*from, *to, kind.as_ref(), *count)),
-        Order::Reverse { to } => cluster.reverse(&which(None, Some(*to), None, None)),
-        Order::Hold { from, to, kind } => cluster.hold(which(*from, *to, kind.as_ref(), None)),
-        Order::Release => cluster.release(),
-        Order::Network => lines.extend(cluster.on_their_way().iter().map(describe)),
-        Order::Members { node, voters } => {
+        } => cluster.step(&message_filter(*from, *to, kind.as_ref(), *count)),
+        ScriptCommand::Reverse { to } => cluster.reverse(&message_filter(None, Some(*to), None, None)),
+        ScriptCommand::Hold { from, to, kind } => {
+            cluster.hold(message_filter(*from, *to, kind.as_ref(), None))
+        }
+        ScriptCommand::Release => cluster.release(),
+        ScriptCommand::Network => lines.extend(cluster.in_flight().iter().map(describe)),
+        ScriptCommand::Members { node, voters } => {
             lines.extend(rejected(cluster.change_members(node.0, &ids(voters))));
         }
-        Order::Transfer { node, to } => lines.extend(rejected(cluster.transfer(node.0, to.0))),
-        Order::Log(nodes) => {
+        ScriptCommand::Transfer { node, to } => lines.extend(rejected(cluster.transfer(node.0, to.0))),
+        ScriptCommand::Log(nodes) => {
             let ids = if nodes.is_empty() {
                 cluster.ids()
             } else {
@@ -96,14 +98,14 @@ pub(super) fn carry_out(cluster: &mut Cluster, order: &Order) {
             };
             lines.extend(ids.into_iter().map(|id| log_line(cluster, id)));
         }
-        Order::Terms => {
+        ScriptCommand::Terms => {
             for id in cluster.ids() {
                 let terms: Vec<_> = cluster.terms(id).iter().map(u64::to_string).collect();
                 lines.push(format!("{id}: {}", terms.join(" ")));
             }
         }
     }
-    lines.into_iter().for_each(|line| cluster.tell(line));
+    lines.into_iter().for_each(|line| cluster.trace(line));
 }
 
 fn log_line(cluster: &Cluster, id: NodeId) -> String {

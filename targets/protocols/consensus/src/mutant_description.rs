@@ -2,7 +2,7 @@
 
 /// Describes a mutant: a deliberate bug, the rule that it violates, and its symptom.
 #[derive(Clone, Copy, Debug)]
-pub struct Planted<M> {
+pub struct MutantDescription<M> {
     /// The mutant.
     pub mutant: M,
     /// The name without the protocol prefix, such as `commit-older-term`.
@@ -18,28 +18,28 @@ pub struct Planted<M> {
 #[error("unknown mutant `{0}`")]
 pub struct UnknownMutant(pub String);
 
-impl<M: Copy> Planted<M> {
+impl<M: Copy> MutantDescription<M> {
     /// Finds the mutant called `name` in `all`.
     ///
     /// # Errors
     /// If there is none.
     pub fn named(all: &[Self], name: &str) -> Result<M, UnknownMutant> {
-        let found = all.iter().find(|planted| planted.name == name);
+        let found = all.iter().find(|description| description.name == name);
         found
-            .map(|planted| planted.mutant)
+            .map(|description| description.mutant)
             .ok_or_else(|| UnknownMutant(name.to_owned()))
     }
 }
 
-/// Defines `info`, `Display` and `FromStr` for an enum of mutants, from its table of [`Planted`]. The table must list
-/// the variants in order, with distinct names.
+/// Defines `info`, `Display` and `FromStr` for an enum of mutants, from its table of [`MutantDescription`]. The table
+/// must list the variants in order, with distinct names.
 #[macro_export]
 macro_rules! describe_mutants {
     ($mutant:ty, $table:expr) => {
         impl $mutant {
             /// The rule that it breaks, and the anomaly that it causes.
             #[must_use]
-            pub const fn info(self) -> &'static $crate::Planted<Self> {
+            pub const fn info(self) -> &'static $crate::MutantDescription<Self> {
                 &$table[self as usize]
             }
         }
@@ -54,7 +54,7 @@ macro_rules! describe_mutants {
             type Err = $crate::UnknownMutant;
 
             fn from_str(name: &str) -> Result<Self, Self::Err> {
-                $crate::Planted::named($table, name)
+                $crate::MutantDescription::named($table, name)
             }
         }
 

@@ -21,11 +21,11 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// The maximum number of recorded segments, at 24 bytes each. A run of several minutes has fewer.
 const SEGMENTS_MAX: usize = 8_000_000;
 
-/// A TCP segment between two nodes that has a payload or a [`Sign`]. Data that the kernel passes as one buffer counts
-/// as one segment, even if a real network would split it.
+/// A TCP segment between two nodes that has a payload or a [`ConnectionEvent`]. Data that the kernel passes as one
+/// buffer counts as one segment, even if a real network would split it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// When it was sent, in nanoseconds of the clock that [`Ear::open`] was given.
+    /// When it was sent, in nanoseconds of the clock that [`PacketCapture::open`] was given.
     pub at_ns: u64,
     /// The sender.
     pub from: Node,
@@ -36,12 +36,12 @@ pub struct Segment {
     /// The size of the payload, in bytes.
     pub bytes: u16,
     /// Its effect on the connection.
-    pub sign: Sign,
+    pub event: ConnectionEvent,
 }
 
 /// The effect of a segment on its connection, according to its TCP flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Sign {
+pub enum ConnectionEvent {
     /// No effect.
     None,
     /// Requests the connection (SYN).
@@ -56,7 +56,7 @@ pub enum Sign {
 
 /// The result of a capture.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Heard {
+pub struct CapturedSegments {
     /// The segments, in chronological order.
     pub segments: Vec<Segment>,
     /// The number of packets that were missed because a buffer was full.
@@ -65,12 +65,12 @@ pub struct Heard {
 
 /// A packet capture that runs on its own thread.
 #[derive(Debug)]
-pub struct Ear {
+pub struct PacketCapture {
     stop: StopRequest,
-    thread: JoinHandle<io::Result<Heard>>,
+    thread: JoinHandle<io::Result<CapturedSegments>>,
 }
 
-impl Ear {
+impl PacketCapture {
     /// Starts capturing in the network namespace of the calling thread, which must be the one where the
     /// [`Network`](super::Network) was built. `now_ns` is the clock for the timestamps.
     ///
@@ -90,15 +90,15 @@ impl Ear {
     ///
     /// # Errors
     /// If the kernel does not report the number of missed packets.
-    pub fn close(self) -> io::Result<Heard> {
+    pub fn close(self) -> io::Result<CapturedSegments> {
         self.stop.request();
         let capture = self.thread.join();
         capture.unwrap_or_else(|_| Err(io::Error::other("the packet capture thread panicked")))
     }
 }
 
-fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::Result<Heard> {
-    let mut capture = Heard::default();
+fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::Result<CapturedSegments> {
+    let mut capture = CapturedSegments::default();
     while !stop.wait(real(INTERVAL)) {
         drain(&mut ring, &mut capture, now_ns);
     }
@@ -111,7 +111,7 @@ fn listen(mut ring: Ring, stop: &StopRequest, now_ns: &dyn Fn() -> u64) -> io::R
 
 /// Drains the ring. The kernel's timestamps use the wall clock, which can be set at any time, so only each packet's age
 /// is used.
-fn drain(ring: &mut Ring, capture: &mut Heard, now_ns: &dyn Fn() -> u64) {
+fn drain(ring: &mut Ring, capture: &mut CapturedSegments, now_ns: &dyn Fn() -> u64) {
     let now_ns = now_ns();
     let unix = host_time().duration_since(UNIX_EPOCH).unwrap_or_default();
     let unix_ns = unix.as_nanos() as u64;

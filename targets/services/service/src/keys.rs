@@ -8,7 +8,7 @@ use crate::operation::{Command, Query};
 
 /// The objects that an encoded command accesses. An undecodable command has no effect, and accesses none.
 #[must_use]
-pub fn command_concerns(command: &[u8]) -> Vec<u64> {
+pub fn command_keys(command: &[u8]) -> Vec<u64> {
     match Command::decode(command) {
         Ok(Command::Write { key, .. } | Command::Cas { key, .. }) => vec![register(key)],
         Ok(Command::Steps(steps)) => objects(&steps),
@@ -18,7 +18,7 @@ pub fn command_concerns(command: &[u8]) -> Vec<u64> {
 
 /// The objects that an encoded query accesses.
 #[must_use]
-pub fn query_concerns(query: &[u8]) -> Vec<u64> {
+pub fn query_keys(query: &[u8]) -> Vec<u64> {
     match Query::decode(query) {
         Ok(Query::Read { key }) => vec![register(key)],
         Ok(Query::Steps(steps)) => objects(&steps),
@@ -54,11 +54,11 @@ mod tests {
             to: 2,
         }
         .encode();
-        let read = |key| query_concerns(&Query::Read { key }.encode());
-        assert_eq!(command_concerns(&write), read(7));
-        assert_eq!(command_concerns(&swap), read(7));
+        let read = |key| query_keys(&Query::Read { key }.encode());
+        assert_eq!(command_keys(&write), read(7));
+        assert_eq!(command_keys(&swap), read(7));
         assert_ne!(read(7), read(8));
-        assert!(command_concerns(&[0xff; 3]).is_empty());
+        assert!(command_keys(&[0xff; 3]).is_empty());
     }
 
     #[test]
@@ -68,9 +68,9 @@ mod tests {
             key: key.to_owned(),
         };
         let steps = ["1", "2", "1"].map(|key| Step::Add(account(key), 1)).to_vec();
-        let concerns = command_concerns(&Command::Steps(steps).encode());
-        assert_eq!(concerns.len(), 2);
+        let keys = command_keys(&Command::Steps(steps).encode());
+        assert_eq!(keys.len(), 2);
         let read = Query::Steps(vec![Step::Read(account("2"))]).encode();
-        assert!(concerns.contains(&query_concerns(&read)[0]));
+        assert!(keys.contains(&query_keys(&read)[0]));
     }
 }

@@ -12,7 +12,7 @@ const REMEMBERED_MAX: usize = 4_096;
 /// The forwarded requests that a leader has accepted in its term. They need not be persisted, because a
 /// restarted node never leads the same term again.
 #[derive(Debug, Default)]
-pub struct TakenRequests(BTreeMap<(NodeId, Incarnation), Taken>);
+pub struct RequestDeduplicator(BTreeMap<(NodeId, Incarnation), Taken>);
 
 #[derive(Debug, Default)]
 struct Taken {
@@ -21,9 +21,9 @@ struct Taken {
     seqs: BTreeSet<u64>,
 }
 
-impl TakenRequests {
+impl RequestDeduplicator {
     /// Accepts the request, unless it is a duplicate or too old to check.
-    pub fn take(&mut self, id: RequestId) -> bool {
+    pub fn accept(&mut self, id: RequestId) -> bool {
         let taken = self.0.entry((id.node, id.incarnation)).or_default();
         if id.seq <= taken.evicted_up_to || !taken.seqs.insert(id.seq) {
             return false;
@@ -49,19 +49,19 @@ mod tests {
 
     #[test]
     fn a_request_is_accepted_once_in_any_order() {
-        let mut requests = TakenRequests::default();
-        assert!(requests.take(id(7)));
-        assert!(requests.take(id(5)), "reordered, not duplicated");
-        assert!(!requests.take(id(7)) && !requests.take(id(5)));
+        let mut requests = RequestDeduplicator::default();
+        assert!(requests.accept(id(7)));
+        assert!(requests.accept(id(5)), "reordered, not duplicated");
+        assert!(!requests.accept(id(7)) && !requests.accept(id(5)));
     }
 
     #[test]
     fn evicted_requests_are_rejected() {
-        let mut requests = TakenRequests::default();
+        let mut requests = RequestDeduplicator::default();
         let many = 2 + REMEMBERED_MAX as u64;
-        assert!((2..=many).all(|seq| requests.take(id(seq))));
-        assert!(!requests.take(id(2)), "it was evicted");
-        assert!(!requests.take(id(1)), "it precedes the evicted requests");
-        assert!(requests.take(id(many + 1)));
+        assert!((2..=many).all(|seq| requests.accept(id(seq))));
+        assert!(!requests.accept(id(2)), "it was evicted");
+        assert!(!requests.accept(id(1)), "it precedes the evicted requests");
+        assert!(requests.accept(id(many + 1)));
     }
 }

@@ -11,7 +11,7 @@ use crate::shaper::{self, Shaper};
 
 /// A host feature that some faults need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Facility {
+pub enum HostFeature {
     /// Dropping all packets from a source, and counting them.
     Cuts,
     /// Dropping a fraction of the packets.
@@ -40,15 +40,15 @@ pub enum FeatureError {
 impl FeatureError {
     /// A one-line fix, if there is one.
     #[must_use]
-    pub fn mend(&self) -> Option<&'static str> {
+    pub fn fix(&self) -> Option<&'static str> {
         match self {
-            Self::Firewall(error) => error.mend(),
-            Self::Disk(error) => error.mend(),
+            Self::Firewall(error) => error.fix(),
+            Self::Disk(error) => error.fix(),
         }
     }
 }
 
-impl Facility {
+impl HostFeature {
     /// Every host feature.
     pub const ALL: [Self; 6] = [
         Self::Cuts,
@@ -61,7 +61,7 @@ impl Facility {
 
     /// A sentence that describes what a successful probe verified.
     #[must_use]
-    pub fn shown(self) -> &'static str {
+    pub fn probe_description(self) -> &'static str {
         match self {
             Self::Cuts => "iptables dropped and counted packets in a sandbox",
             Self::Losses => "iptables dropped a share of packets (`-m statistic`) in a sandbox",

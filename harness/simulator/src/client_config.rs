@@ -51,11 +51,11 @@ const CONVERGENCE_US: u64 = 10_000_000;
 
 /// The settings that the user has fixed, and that are therefore not generated from the seed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct FixedSettings {
     /// The workload, unless it is registers.
     pub(super) workload: Option<&'static Workload>,
     /// The claims that its read modes are checked against. It is empty for registers.
-    pub(super) held_to: Vec<JudgedMode>,
+    pub(super) claims: Vec<JudgedMode>,
     /// The number of voters.
     pub(super) nodes: Option<u16>,
     /// The number of observers.
@@ -66,12 +66,12 @@ pub(super) struct Wanted {
     /// least one.
     pub(super) traitors: Option<u16>,
     /// Whether read modes that trust all nodes are omitted, because some nodes are Byzantine.
-    pub(super) has_liars: bool,
+    pub(super) has_traitors: bool,
     /// The model to check the read modes against, instead of their claims.
     pub(super) claim: Option<&'static str>,
 }
 
-impl Wanted {
+impl FixedSettings {
     /// The default choices for the number of voters, which are equally likely. They tolerate the requested number of
     /// Byzantine nodes, if the system can.
     pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
@@ -113,28 +113,28 @@ pub(super) struct ClientConfig {
 
 impl ClientConfig {
     /// Generates the configuration of a run with `rate` operations per second of virtual time.
-    pub(super) fn generate(simulated: &SimulatedSystem, wanted: &Wanted, rate: u32, seed: u64) -> Self {
+    pub(super) fn generate(simulated: &SimulatedSystem, fixed: &FixedSettings, rate: u32, seed: u64) -> Self {
         let mut random = Random::new(seed, "workbench");
         let options = (simulated.generate_options)(&mut random, rate);
         let mut pick = |count: usize| random.below(count as u64) as usize;
         let system = simulated.system;
-        let sizes = wanted.sizes(system);
-        let nodes = wanted.nodes.unwrap_or(sizes[pick(sizes.len())]);
+        let sizes = fixed.sizes(system);
+        let nodes = fixed.nodes.unwrap_or(sizes[pick(sizes.len())]);
         let mut observers = 0;
         if system.properties().has_observers {
-            observers = wanted.observers.unwrap_or(OBSERVERS[pick(OBSERVERS.len())]);
+            observers = fixed.observers.unwrap_or(OBSERVERS[pick(OBSERVERS.len())]);
         }
         let moves = system.has_sessions() && pick(MOVES_ONE_IN) == 0;
-        let claim = |mode: &ReadModeInfo| wanted.held_to.iter().find(|held| held.name == mode.name);
+        let claim = |mode: &ReadModeInfo| fixed.claims.iter().find(|held| held.name == mode.name);
         let exists = |mode: &&ReadModeInfo| {
             (observers > 0 || mode.asked == Asked::Voters)
-                && (wanted.workload.is_none() || claim(mode).is_some())
-                && !(wanted.has_liars && system.properties().modes_that_trust_nodes.contains(&mode.name))
+                && (fixed.workload.is_none() || claim(mode).is_some())
+                && !(fixed.has_traitors && system.properties().modes_that_trust_nodes.contains(&mode.name))
         };
         let all: Vec<_> = system.read_modes().iter().filter(exists).collect();
         // Half of the runs have all modes, the others some.
         let read_modes = match pick(2) {
-            _ if !wanted.read_modes.is_empty() => wanted.read_modes.clone(),
+            _ if !fixed.read_modes.is_empty() => fixed.read_modes.clone(),
             0 => all,
             _ => {
                 let certain = pick(all.len());
@@ -145,7 +145,7 @@ impl ClientConfig {
         };
         let claims = read_modes.iter().filter_map(|mode| claim(mode));
         let claims = claims.map(|held| held.claim.clone()).collect();
-        let workload = wanted.workload.unwrap_or(&WORKLOADS[0]);
+        let workload = fixed.workload.unwrap_or(&WORKLOADS[0]);
         let default = (workload.mix)();
         let mix = Mix {
             keys: KEYS[pick(KEYS.len())],

@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 
 use nix::libc::{self, sock_filter};
 
-use super::{Segment, Sign};
+use super::{ConnectionEvent, Segment};
 use crate::network::{Channel, HARNESS_ADDRESS, address};
 use crate::node::Node;
 
@@ -126,12 +126,12 @@ pub(super) fn parse(frame: &[u8], at_ns: u64) -> Option<Segment> {
     let tcp = frame.get(IP + ip_bytes..)?;
     let tcp_bytes = usize::from(*tcp.get(TCP_LENGTH)? >> 4) * 4;
     let flags = *tcp.get(TCP_FLAGS)?;
-    let sign = match flags & (RST | SYN | FIN) {
-        0 => Sign::None,
-        FIN => Sign::Close,
-        SYN if flags & ACK == 0 => Sign::Connect,
-        SYN => Sign::Accept,
-        _ => Sign::Reset,
+    let event = match flags & (RST | SYN | FIN) {
+        0 => ConnectionEvent::None,
+        FIN => ConnectionEvent::Close,
+        SYN if flags & ACK == 0 => ConnectionEvent::Connect,
+        SYN => ConnectionEvent::Accept,
+        _ => ConnectionEvent::Reset,
     };
     Some(Segment {
         at_ns,
@@ -139,7 +139,7 @@ pub(super) fn parse(frame: &[u8], at_ns: u64) -> Option<Segment> {
         to: node(frame, IP_TO)?,
         ports: (short(tcp, 0)?, short(tcp, 2)?),
         bytes: short(frame, IP_LENGTH)?.saturating_sub((ip_bytes + tcp_bytes) as u16),
-        sign,
+        event,
     })
 }
 
@@ -181,14 +181,17 @@ mod tests {
             (parsed.from, parsed.to, parsed.ports),
             (Node(1), Node(2), (0x9001, 7000))
         );
-        assert_eq!((parsed.at_ns, parsed.bytes, parsed.sign), (5, 300, Sign::None));
-        for (flags, sign) in [
-            (SYN, Sign::Connect),
-            (SYN | ACK, Sign::Accept),
-            (FIN | ACK, Sign::Close),
-            (RST | ACK, Sign::Reset),
+        assert_eq!(
+            (parsed.at_ns, parsed.bytes, parsed.event),
+            (5, 300, ConnectionEvent::None)
+        );
+        for (flags, event) in [
+            (SYN, ConnectionEvent::Connect),
+            (SYN | ACK, ConnectionEvent::Accept),
+            (FIN | ACK, ConnectionEvent::Close),
+            (RST | ACK, ConnectionEvent::Reset),
         ] {
-            assert_eq!(segment(flags, 0).sign, sign);
+            assert_eq!(segment(flags, 0).event, event);
         }
     }
 
