@@ -224,7 +224,7 @@ fn what_only_registers_tell_is_left_out_of_other_workloads() {
 fn a_comparison_without_a_workload_is_of_registers() {
     let mut json = serde_json::to_value(comparison()).unwrap();
     json.as_object_mut().unwrap().remove("workload");
-    assert_eq!(serde_json::from_value::<Comparison>(json).unwrap(), comparison());
+    assert_eq!(Comparison::from_json(&json.to_string()).unwrap(), comparison());
 }
 
 #[test]

@@ -180,6 +180,7 @@ fn a_system_that_ended_is_told_by_its_last_words_and_no_empty_tables() {
         last_lines: vec!["NameError: <port>".into()],
     };
     run.results.ended = vec![node];
+    run.results.system_error = Some(splitbrain_reports::results::SystemError::Crash);
     let page = run_page(&run.report());
     assert!(page.contains("<h1>Node crashed</h1>") && page.contains("n1 exited by itself with status 1."));
     assert!(page.contains("NameError: &#60;port&#62;"));

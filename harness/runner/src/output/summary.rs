@@ -420,6 +420,7 @@ read mode              claim                 strongest held      stale/M   worst
             reason: "n1 exited with status 1: NameError: port".into(),
             ops: OpCounts::default(),
             ended: vec![node(1), node(2)],
+            system_error: Some(splitbrain_reports::results::SystemError::Crash),
             ..results()
         };
         let expected = "\

@@ -228,6 +228,7 @@ mod tests {
             let (mut observed, mut results) = (Observed::default(), samples::run(&samples::findings()[..1]));
             results.assessment.findings.clear();
             (results.claims[0].verdict, results.claims[0].reason) = (verdict, reason.to_owned());
+            results.claims[0].lacks_operations = reason == "too few reads";
             observed.add_complete(&results, Path::new("run"));
             assert_eq!(observed.all.runs().next().is_some(), is_kept, "{reason}");
         }

@@ -16,7 +16,7 @@ nodes = [3]
 workloads = ['set']
 repeats = 1
 time-limit = '2s'
-run = { claim = 'linearizable', rate = 200, option = ['rumour-fanout=0', 'anti-entropy-ms=3600000'] }
+run = { consistency = 'linearizable', rate = 200, option = ['rumour-fanout=0', 'anti-entropy-ms=3600000'] }
 ";
 
 #[test]

@@ -198,6 +198,14 @@ mod tests {
             .unwrap()
     }
 
+    fn has_new(runs: &[Night], baseline: Option<&str>) -> bool {
+        !Findings::among(runs, None, baseline)
+            .unwrap()
+            .new
+            .unwrap()
+            .is_empty()
+    }
+
     #[test]
     fn new_failures_are_relative_to_the_baseline() {
         let known = [
@@ -205,12 +213,12 @@ mod tests {
             night("2026-01-30", &["a", "b"]),
             night("2026-01-31", &["b", "a"]),
         ];
-        assert_eq!(exit(&known, None, FailOn::New), Exit::Pass);
-        assert_eq!(exit(&known, Some("2026-01-30"), FailOn::New), Exit::Pass);
-        assert_eq!(exit(&known, Some("2026-01-29"), FailOn::New), Exit::Violation);
+        assert!(!has_new(&known, None));
+        assert!(!has_new(&known, Some("2026-01-30")));
+        assert!(has_new(&known, Some("2026-01-29")));
         assert_eq!(exit(&known, None, FailOn::Violation), Exit::Violation);
         let new = [night("2026-01-30", &["a"]), night("2026-01-31", &["a", "c"])];
-        assert_eq!(exit(&new, None, FailOn::New), Exit::Violation);
+        assert!(has_new(&new, None));
         // The first detection of a mutant is not a new violation.
         let mutant_only = [night("2026-01-31", &[])];
         assert_eq!(exit(&mutant_only, None, FailOn::New), Exit::Pass);
@@ -228,15 +236,11 @@ mod tests {
             night("2026-01-31", &["a", "b"]),
         ];
         for baseline in [None, Some("2026-01-27"), Some("2026-01-30")] {
-            assert_eq!(exit(&runs, baseline, FailOn::New), Exit::Violation);
-            assert_eq!(
-                exit(
-                    &runs[..4],
-                    baseline.filter(|night| *night < "2026-01-30"),
-                    FailOn::New
-                ),
-                Exit::Pass
-            );
+            assert!(has_new(&runs, baseline));
+            assert!(!has_new(
+                &runs[..4],
+                baseline.filter(|night| *night < "2026-01-30")
+            ));
         }
     }
 
