@@ -214,7 +214,7 @@ mod tests {
     fn no_version_is_listed_twice() {
         for (name, _) in crate::CATALOG {
             let spec = crate::catalog_spec(name).unwrap().unwrap();
-            let releases = spec.server.as_ref().map_or(&[][..], |it| it.releases());
+            let releases = spec.releases();
             let mut versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
             let count = versions.len();
             versions.sort_unstable();

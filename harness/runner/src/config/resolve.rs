@@ -521,7 +521,7 @@ mod tests {
 
     #[test]
     fn every_systems_claims_are_models_of_the_checker() {
-        for system in splitbrain_systems::systems() {
+        for system in crate::config::registry::registry().systems() {
             for mode in system.read_modes() {
                 let is_level = mode.claim.parse::<splitbrain_isolation::Level>().is_ok();
                 assert!(

@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde_json::Value;
 use splitbrain_systems::{
-    Install, Release, Source, catalog_spec, is_in_path, newest_carried, systems, version_numbers,
+    Install, Release, Source, catalog_spec, is_in_path, newest_carried, version_numbers,
 };
 
 use super::{conda, pypi};
@@ -28,8 +28,7 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     let Some((system, NEWEST)) = name.split_once('@') else {
         return Ok(None);
     };
-    let known = systems().iter().find(|known| known.name() == system);
-    let releases = known.map_or(&[][..], |known| known.properties().program.releases());
+    let releases = releases(system);
     let install = catalog_spec(system).and_then(|file| file.ok()?.install);
     if releases.is_empty() && install.is_none() {
         return Ok(None);
@@ -53,6 +52,12 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     let name = format!("{system}@{version}");
     found.insert(system.to_owned(), name.clone());
     Ok(Some(name))
+}
+
+/// The known releases of a system in the catalog.
+pub(super) fn releases(system: &str) -> &'static [Release] {
+    let file = catalog_spec(system).and_then(std::result::Result::ok);
+    file.map_or(&[], |file| file.releases())
 }
 
 /// The newest version of the package whose specification has the system's version.
@@ -174,6 +179,14 @@ mod tests {
         within: "it",
         needed: &[],
     };
+
+    #[test]
+    fn the_servers_of_the_catalog_have_releases() {
+        for system in ["etcd", "nats", "zookeeper"] {
+            assert!(!releases(system).is_empty(), "{system}");
+        }
+        assert!(matches!(resolved("raft@newest"), Ok(None)));
+    }
 
     #[test]
     fn the_newest_is_known_or_has_come_out_since() {

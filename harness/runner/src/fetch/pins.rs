@@ -80,17 +80,14 @@ pub(crate) fn sha256(file: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_systems::{Source, systems};
+    use splitbrain_systems::{CATALOG, Source};
 
-    use super::super::{conda, pypi};
+    use super::super::{conda, newest, pypi};
     use super::*;
 
     #[test]
     fn every_known_release_is_pinned() {
-        for release in systems()
-            .iter()
-            .flat_map(|system| system.properties().program.releases())
-        {
+        for release in CATALOG.iter().flat_map(|(name, _)| newest::releases(name)) {
             let is_pinned = match release.source {
                 Source::Python { package, version, .. } => pypi::is_pinned(package, version),
                 Source::Conda(package) | Source::CondaWhole { package, .. } => {

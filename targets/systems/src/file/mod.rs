@@ -310,6 +310,12 @@ impl SystemSpec {
         self.server.is_some()
     }
 
+    /// The versions of its server that can be downloaded.
+    #[must_use]
+    pub fn releases(&self) -> &'static [crate::Release] {
+        self.server.as_ref().map_or(&[], Server::releases)
+    }
+
     /// The directory in the cache for the packages of `install`, if it lists valid ones.
     #[must_use]
     pub fn package_directory(&self) -> Option<PathBuf> {
