@@ -18,7 +18,7 @@ pub fn argument(word: &str) -> String {
     current.unwrap_or_else(|| word.to_owned())
 }
 
-/// An argument of `run` in the form from which the IDs of units and reproducers are derived, so that stored IDs stay valid.
+/// An argument of `run` in the form that the hashes of plans, units and reproducers cover, so that stored ones stay valid.
 #[must_use]
 pub fn hashed_argument(word: &str) -> String {
     renamed(word, "--consistency", "--claim").unwrap_or_else(|| word.to_owned())

@@ -327,6 +327,9 @@ impl Plan {
     pub(super) fn content_hash(&self) -> String {
         let mut unhashed = self.clone();
         unhashed.header.hash = String::new();
+        for word in unhashed.units.iter_mut().flat_map(|unit| &mut unit.arguments) {
+            *word = migrate::hashed_argument(word);
+        }
         sha256(unhashed.text().as_bytes())
     }
 }
@@ -428,6 +431,19 @@ mod tests {
 
     fn plan(text: &str) -> Result<Plan> {
         Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None)
+    }
+
+    #[test]
+    fn a_stored_plan_with_a_former_option_name_is_the_same_plan() {
+        let text = "name = 'x'\n[[matrix]]\nsystems = ['raft']\nrun.consistency = 'legal'";
+        let plan = Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None).unwrap();
+        let stored = plan.text().replace("--consistency=", "--claim=");
+        assert_ne!(stored, plan.text());
+        assert_eq!(
+            sha256(stored.replace(&plan.header.hash, "").as_bytes()),
+            plan.header.hash
+        );
+        assert_eq!(Plan::parse(&stored).unwrap(), plan);
     }
 
     #[test]

@@ -210,10 +210,7 @@ impl Nights {
                     known.get(..16).unwrap_or(&known),
                 )));
             }
-            let file = directory.plan_file();
-            let plan = std::fs::read_to_string(&file)
-                .map_err(|error| Failure::Input(format!("{}: {error}", file.display())))?;
-            insert(&transaction, &night, &plan).map_err(fail)?;
+            insert(&transaction, &night).map_err(fail)?;
             events::merge(&transaction, &name, header, directory)?;
             let run_key = (header.campaign.as_str(), header.night.as_str());
             folders::note(&transaction, run_key, &self.path, directory).map_err(fail)?;
@@ -348,8 +345,7 @@ fn known_plan(transaction: &Transaction<'_>, header: &Header) -> rusqlite::Resul
     rows.next()?.map(|row| row.get(0)).transpose()
 }
 
-/// `plan` is the text of the plan, whose lines are copied because its hash covers them.
-fn insert(transaction: &Transaction<'_>, night: &Night, plan: &str) -> rusqlite::Result<()> {
+fn insert(transaction: &Transaction<'_>, night: &Night) -> rusqlite::Result<()> {
     let header = &night.plan.header;
     let (campaign, date) = (&header.campaign, &header.night);
     let mut insert_night =
@@ -359,8 +355,8 @@ fn insert(transaction: &Transaction<'_>, night: &Night, plan: &str) -> rusqlite:
         transaction.prepare_cached("INSERT OR IGNORE INTO unit VALUES (?1, ?2, ?3, ?4, ?5)")?;
     let mut insert_result =
         transaction.prepare_cached("INSERT OR IGNORE INTO result VALUES (?1, ?2, ?3, ?4, ?5, ?6)")?;
-    for ((index, line), (unit, record)) in (0_i64..).zip(plan.lines().skip(1)).zip(night.units()) {
-        insert_unit.execute(params![campaign, date, index, unit.id, line])?;
+    for (index, (unit, record)) in (0_i64..).zip(night.units()) {
+        insert_unit.execute(params![campaign, date, index, unit.id, text(unit)])?;
         if let Some(record) = record {
             let line = record.line();
             let (hash, verdict) = (sha256(line.as_bytes()), text(&record.verdict));
