@@ -229,7 +229,7 @@ fn is_usable(bug: &Bug, reproducer: &Reproducer, target: TargetId) -> bool {
 fn missing(bug: &Bug, was_open: bool, reproducer: &Reproducer, target: TargetId) -> usize {
     let tonight = &bug.tonight;
     let wanted = match () {
-        () if tonight.count(target, Replay::Failed) > 0 || bug.state == State::Closed => 0,
+        () if tonight.count(target, Replay::Failed) > 0 || bug.state == State::Closed && !bug.is_quiet() => 0,
         () if tonight.unstarted_targets.contains(&target) => 0,
         () if tonight.known_bad_targets.contains(&target) => CHECKS_MAX,
         () if tonight.bad_targets.contains(&target) => COMPARISONS_MAX,
