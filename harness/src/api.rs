@@ -41,15 +41,15 @@ pub mod checker {
 
     /// Sequential specifications.
     pub mod model {
-        pub use splitbrain_checker::model::{BadCall, BuiltIn, Model};
+        pub use splitbrain_checker::model::{BadCall, BuiltIn, Model, TimedOp};
     }
 }
 
 /// Clients for wire protocols.
 pub mod drivers {
     pub use splitbrain_drivers::{
-        Action, Call, Completion, Connection, Driver, Endpoint, LateResponse, NodeId, NodeStatus, ReadMode,
-        Role, StatusError, Version, async_trait,
+        Action, Call, CatchUp, Completion, Connection, Driver, Endpoint, Incarnation, LateResponse, NodeId,
+        NodeStatus, ReadMode, Role, StatusError, Version, async_trait,
     };
 
     /// Adding and removing the members of a cluster.
@@ -64,7 +64,9 @@ pub mod drivers {
 
     /// The requests and responses of the client protocol.
     pub mod wire {
-        pub use splitbrain_drivers::wire::{ErrorCode, Outcome, Reply, ReplyBody, RequestBody};
+        pub use splitbrain_drivers::wire::{
+            Digest, ErrorCode, Outcome, Reply, ReplyBody, RequestBody, Served,
+        };
     }
 }
 
@@ -92,7 +94,9 @@ pub mod nemesis {
 
     /// The processes of the nodes.
     pub mod process {
-        pub use splitbrain_nemesis::process::{Killed, NodeState, Nodes, ProcessError, UnexpectedExit};
+        pub use splitbrain_nemesis::process::{
+            Killed, NodeState, Nodes, ProcessError, ThreadStates, UnexpectedExit,
+        };
     }
 
     /// Faults in schedules.
@@ -104,8 +108,8 @@ pub mod nemesis {
 /// Descriptions of systems under test.
 pub mod systems {
     pub use splitbrain_systems::{
-        Asked, Clocks, ClusterSize, MembershipChanges, Missing, NodeAddrs, NodeSpec, Program, Properties,
-        ReadModeInfo, System, WriteQuorum,
+        Asked, Clocks, ClusterSize, MembershipChanges, Missing, MutantInfo, NodeAddrs, NodeSpec, Program,
+        Properties, ReadModeInfo, System, Venue, WriteQuorum,
     };
 }
 
@@ -118,6 +122,11 @@ pub mod workloads {
     /// Checkers for your own workloads.
     pub mod checker {
         pub use splitbrain_workloads::checker::{Checker, Verdict, Violation, linearizable};
+    }
+
+    /// Durations.
+    pub mod units {
+        pub use splitbrain_workloads::units::Span;
     }
 
     /// Generated operations.

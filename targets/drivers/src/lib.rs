@@ -51,7 +51,7 @@ pub use async_trait::async_trait;
 pub use call::{CLIENT_FAILED, Call, Completion};
 pub use configured::Configured;
 pub use driver::{Action, Connection, Driver, Endpoint, LateResponse, ReadMode};
-pub use splitbrain_consensus::{NodeId, Role, Version};
+pub use splitbrain_consensus::{CatchUp, Incarnation, NodeId, Role, Version};
 pub use splitbrain_service::wire;
 pub use status::{NodeStatus, StatusError};
 
