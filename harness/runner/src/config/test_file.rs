@@ -296,7 +296,12 @@ impl Test {
         });
         Self::deserialize(&stored).map_err(|error| {
             let command = stored["command"].as_str().unwrap_or_default();
-            with_program_hint(fail(String::new(), &error), command)
+            // Only an error in the text has a position.
+            let error = serde_json::from_str::<Self>(&text).err().unwrap_or(error);
+            with_program_hint(
+                fail(format!(":{}:{}", error.line(), error.column()), &error),
+                command,
+            )
         })
     }
 
