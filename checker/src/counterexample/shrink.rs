@@ -293,7 +293,7 @@ mod tests {
                 let written = values(&key);
                 match choices.below(5) {
                     0 if op.effect.is_pure() => {
-                        next = without(&key, &[Removal::Pure(op.op)]).expect("is pure")
+                        next = without(&key, &[Removal::Pure(op.op)]).expect("is pure");
                     }
                     1 if !op.is_optional() => {
                         let at = key.ops.iter().position(|o| o.op == op.op).expect("is there");

@@ -416,7 +416,7 @@ fn an_exhausted_budget_is_unknown_and_never_valid() {
     };
     match check_linearizable(&history, &options).verdict {
         Verdict::Unknown(UnknownReason::LimitExceeded(undecided)) => {
-            assert_eq!(undecided.exceeded, LimitExceeded::Time)
+            assert_eq!(undecided.exceeded, LimitExceeded::Time);
         }
         other => panic!("{other:?}"),
     }

@@ -108,9 +108,10 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
 
 /// Makes the dashboard say why it shows an earlier run. If that fails too, the first problem is the one to report.
 fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
-    let mut dashboards = Dashboards::default();
-    dashboards.known_issues = args.reporting.known_issues.read().unwrap_or_default();
-    dashboards.fail_on = args.reporting.fail_on;
+    let dashboards = Dashboards {
+        known_issues: args.reporting.known_issues.read().unwrap_or_default(),
+        fail_on: args.reporting.fail_on,
+    };
     let database = directory.database();
     if Nights::mark_unfinished(&database, why)
         .and_then(|()| dashboards.write(&database))
@@ -123,9 +124,10 @@ fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
 }
 
 fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly) -> Result<Exit> {
-    let mut dashboards = Dashboards::default();
-    dashboards.known_issues = args.reporting.known_issues.read()?;
-    dashboards.fail_on = args.reporting.fail_on;
+    let dashboards = Dashboards {
+        known_issues: args.reporting.known_issues.read()?,
+        fail_on: args.reporting.fail_on,
+    };
     let (tonight, plan) = directory.for_build(file, args.execution.build.as_deref(), args.new)?;
     let label = &plan.header.night;
     if nightly::is_merged(&tonight) && !args.execution.retry_harness_errors {

@@ -88,7 +88,6 @@ pub(super) fn schedule(
         actions: system.properties().actions.len(),
         partition_ms,
         pause_ms,
-        ..Sequence::default()
     };
     let mut schedule: Schedule =
         (sequence.generate(mix_seed(test.seed, "nemesis"), end_ms)).map_err(contradiction)?;

@@ -195,10 +195,10 @@ impl Rows {
     fn finish(self) -> Excerpt {
         let mut rows: Vec<_> = self.kept.into_iter().collect();
         rows.sort_unstable_by_key(|((_, position), _)| *position);
-        let mut excerpt = Excerpt::default();
-        excerpt.omitted = self.events - rows.iter().map(|(_, row)| 1 + row.folded).sum::<u64>();
-        excerpt.rows = rows.into_iter().map(|(_, row)| row).collect();
-        excerpt
+        Excerpt {
+            omitted: self.events - rows.iter().map(|(_, row)| 1 + row.folded).sum::<u64>(),
+            rows: rows.into_iter().map(|(_, row)| row).collect(),
+        }
     }
 }
 

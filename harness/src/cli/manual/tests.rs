@@ -53,7 +53,7 @@ fn every_command_parses() {
                     error.kind(),
                     ErrorKind::MissingRequiredArgument | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
                 );
-                assert!(is_prose && is_incomplete, "{}: {command}\n{error}", name);
+                assert!(is_prose && is_incomplete, "{name}: {command}\n{error}");
             }
             checked += 1;
         }
@@ -79,7 +79,7 @@ fn every_option_mentioned_exists() {
         let text = prose(page);
         for option in spans(&text).filter_map(|span| span.strip_prefix("--")) {
             let option = option.split([' ', '=']).next().unwrap();
-            assert!(known.contains(option), "{}: no command has --{option}", name);
+            assert!(known.contains(option), "{name}: no command has --{option}");
         }
     }
 }

@@ -5,8 +5,7 @@ use splitbrain_reports::results::RunResults;
 use crate::support::{Workspace, assert_contains};
 
 /// It has no compare-and-set: on one contended key, a busy host lets too few of them succeed for a pass.
-const LOAD: &str =
-    "--schedule faults.toml --time-limit 4s --keys 1 --mix read=1,write=1 --concurrency 12 --writes-avoid-faults";
+const LOAD: &str = "--schedule faults.toml --time-limit 4s --keys 1 --mix read=1,write=1 --concurrency 12 --writes-avoid-faults";
 
 fn run(options: &str, code: i32) -> RunResults {
     let workspace = Workspace::with_fault_until_others_serve("partition one 500ms 2800ms n1");

@@ -137,7 +137,7 @@ impl ParallelRaft {
                 });
             }
             Payload::Read { id, query } if self.is_local_request(id) => {
-                self.out.effect(Effect::Read { id, query })
+                self.out.effect(Effect::Read { id, query });
             }
             Payload::Read { .. } | Payload::Noop => {}
         }

@@ -141,7 +141,7 @@ impl Paxos {
                 });
             }
             Value::Read { id, query } if self.is_local_request(id) => {
-                self.out.effect(Effect::Read { id, query })
+                self.out.effect(Effect::Read { id, query });
             }
             Value::Read { .. } | Value::Noop => {}
         }

@@ -260,7 +260,7 @@ impl Raft {
                     });
                 }
                 Payload::Read { id, query } if self.is_local_request(id) => {
-                    self.effect(Effect::Read { id, query })
+                    self.effect(Effect::Read { id, query });
                 }
                 Payload::Read { .. } => {}
             }

@@ -227,10 +227,10 @@ fn execute<A: TestAdapter>(stage: &mut TestCluster<A>, order: &ScriptCommand) ->
             count,
         } => stage.deliver(&message_filter(*from, *to, kind.as_ref(), *count)),
         ScriptCommand::Lose { from, to, kind } => {
-            stage.lose(&message_filter(*from, *to, kind.as_ref(), None))
+            stage.lose(&message_filter(*from, *to, kind.as_ref(), None));
         }
         ScriptCommand::Duplicate { from, to, kind } => {
-            stage.duplicate(&message_filter(*from, *to, kind.as_ref(), None))
+            stage.duplicate(&message_filter(*from, *to, kind.as_ref(), None));
         }
         ScriptCommand::Partition(side) => stage.partition(&ids(side)),
         ScriptCommand::Cut { from, to } => stage.cut(from.0, to.0),

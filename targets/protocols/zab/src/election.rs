@@ -166,7 +166,7 @@ impl Zab {
         match n.state {
             ServerState::Looking if from_voter && !self.is_observer() => self.on_vote(from, n),
             ServerState::Following | ServerState::Leading if from_voter => {
-                self.on_vote_out_of_election(from, n)
+                self.on_vote_out_of_election(from, n);
             }
             // Observers do not vote.
             _ => {}

@@ -141,7 +141,7 @@ where
             ScriptedFault::Lie(node) => self.lie(*node, lasts_us),
             ScriptedFault::Transfer(to) => self.administer(AdminRequest::Transfer(*to))?,
             ScriptedFault::Members(members) => {
-                self.administer(AdminRequest::ChangeMembers(members.clone()))?
+                self.administer(AdminRequest::ChangeMembers(members.clone()))?;
             }
         }
         Ok(())

@@ -94,7 +94,7 @@ impl Workload {
                 self.added.insert(element);
             }
             (Op::Count, Response::Steps(_)) => {
-                (self.counted, self.indeterminate) = (self.counted + 1, self.indeterminate - 1)
+                (self.counted, self.indeterminate) = (self.counted + 1, self.indeterminate - 1);
             }
             (Op::Write(key), Response::Written { version }) => {
                 self.expect(

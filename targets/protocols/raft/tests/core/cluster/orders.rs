@@ -82,7 +82,7 @@ pub(super) fn execute(cluster: &mut Cluster, order: &ScriptCommand) {
         } => cluster.step(&message_filter(*from, *to, kind.as_ref(), *count)),
         ScriptCommand::Reverse { to } => cluster.reverse(&message_filter(None, Some(*to), None, None)),
         ScriptCommand::Hold { from, to, kind } => {
-            cluster.hold(message_filter(*from, *to, kind.as_ref(), None))
+            cluster.hold(message_filter(*from, *to, kind.as_ref(), None));
         }
         ScriptCommand::Release => cluster.release(),
         ScriptCommand::Network => lines.extend(cluster.in_flight().iter().map(describe)),
