@@ -6,19 +6,19 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 
 use super::campaign_report::{KnownIssuesFile, Reporting};
+use crate::campaign::dashboard::{self, Dashboards};
+use crate::campaign::database::Nights;
+use crate::campaign::directory::CampaignFolder;
 use crate::campaign::expiry::expire;
 use crate::campaign::file::{CampaignFile, names_system};
-use crate::campaign::findings::FailOn;
-use crate::campaign::folder::CampaignFolder;
 use crate::campaign::known_issues::KnownIssues;
 use crate::campaign::nightly::{self, Nightly};
-use crate::campaign::nights::Nights;
-use crate::campaign::page::{self, Dashboards};
 use crate::campaign::partition::Partition;
 use crate::campaign::plan::Plan;
 use crate::campaign::report::{Report, Selection};
 use crate::campaign::run;
 use crate::campaign::setup::create_night;
+use crate::campaign::summary::FailOn;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -307,7 +307,7 @@ fn run(args: &RunArgs) -> Result<Exit> {
         .worst(interrupted.unwrap_or(Exit::Pass));
     output::print(&report.text(output::width()));
     // What was found stays what it is, whether it can be drawn or not.
-    match page::of_folder(&folder, partition) {
+    match dashboard::of_folder(&folder, partition) {
         Ok(page) => {
             output::print(&format!("\npage: {}\n", page.display()));
             Ok(exit)

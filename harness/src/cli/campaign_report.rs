@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::campaign::findings::FailOn;
+use crate::campaign::formats::STEP_SUMMARY_MAX;
 use crate::campaign::known_issues::KnownIssues;
-use crate::campaign::outputs::STEP_SUMMARY_MAX;
 use crate::campaign::report::Report;
+use crate::campaign::summary::FailOn;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use crate::campaign::folder::CampaignFolder;
-use crate::campaign::page;
+use crate::campaign::dashboard;
+use crate::campaign::directory::CampaignFolder;
 use crate::compare;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -81,7 +81,7 @@ fn draw_again(folder: &Path) -> Result<()> {
     } else if folder.join("campaign.html").is_file()
         && let Ok(campaign) = CampaignFolder::open(folder)
     {
-        page::draw_again(&campaign)?;
+        dashboard::draw_again(&campaign)?;
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::bug_report;
-use crate::campaign::folder::CampaignFolder;
-use crate::campaign::page;
+use crate::campaign::dashboard;
+use crate::campaign::directory::CampaignFolder;
 use crate::compare;
 use crate::exit::Exit;
 use crate::failure::Result;
@@ -47,13 +47,13 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         return Ok(Exit::Pass);
     }
     if is_nights(&args.run) {
-        for page in page::Dashboards::default().write(&args.run)? {
+        for page in dashboard::Dashboards::default().write(&args.run)? {
             output::print(&format!("{}\n", page.display()));
         }
         return Ok(Exit::Pass);
     }
     if let Ok(folder) = CampaignFolder::open(&args.run) {
-        let page = page::draw_again(&folder)?;
+        let page = dashboard::draw_again(&folder)?;
         output::print(&format!("{}\n", page.display()));
         return Ok(Exit::Pass);
     }

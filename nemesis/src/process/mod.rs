@@ -45,7 +45,6 @@ pub use memory::Memory;
 pub use message::is_program_error;
 pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
-pub use threads::cpu_ticks;
 pub use throttle::{Throttle, Throttled};
 pub use unexpected_exit::{UnexpectedExit, describe_exit_status, reported_signal};
 

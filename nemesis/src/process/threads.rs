@@ -80,24 +80,9 @@ pub(super) fn cpu_time(pid: u32) -> io::Result<Duration> {
     ))
 }
 
-/// The CPU time of a process in clock ticks, given the text of its `/proc/PID/stat`.
-#[must_use]
-pub fn cpu_ticks(stat: &str) -> Option<u64> {
-    Stat::from_read(stat.as_bytes())
-        .ok()
-        .map(|stat| stat.utime + stat.stime)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_name_with_parentheses_does_not_shift_the_fields() {
-        let stat = format!("7 (a) b) S 1 7 7 0 -1 4 1 2 3 4 50 6{}", " 0".repeat(37));
-        assert_eq!(cpu_ticks(&stat), Some(56));
-        assert_eq!(cpu_ticks("7 (a) S 1"), None);
-    }
 
     #[test]
     fn a_process_lives_until_its_last_thread_has_exited() {

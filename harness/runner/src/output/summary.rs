@@ -27,7 +27,7 @@ pub(crate) fn summarize(
         wrap(&results.reason, width)
     )];
     let findings = super::findings(&results.assessment, &results.reason, width);
-    // Runs of earlier releases have their warnings only in the cause.
+    // The cause can have warnings that the assessment lacks.
     let warnings = cause
         .warnings
         .iter()

@@ -19,8 +19,8 @@ mod synthetic;
 mod tracking;
 
 pub use self::execution::{nightly, run};
-pub use self::output::{dashboard as page, formats as outputs, report, summary as findings};
+pub use self::output::{dashboard, formats, report, summary};
 pub use self::planning::{file, partition, plan, planned_file};
-pub use self::storage::{database as nights, directory as folder, expiry, record, results as night, setup};
-pub use self::tracking::{close, known_issues, signature, signature_history as sightings};
+pub use self::storage::{database, directory, expiry, record, results, setup};
+pub use self::tracking::{close, known_issues, signature, signature_history};
 pub use crate::executor::status::roughly;

@@ -8,7 +8,7 @@ use splitbrain_reports::comparison::{Comparison, Setting};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::files::{NOTHING, Store};
-use crate::campaign::page::Summary;
+use crate::campaign::dashboard::Summary;
 use crate::campaign::plan::Header;
 use crate::campaign::signature;
 use crate::hunt;
