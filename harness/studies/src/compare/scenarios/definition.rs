@@ -11,6 +11,9 @@ const ISOLATE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 const LEADER: &str = "leader";
 /// When the first fault is due, and how long a fault lasts before its end waits for an event.
 const STEP_MS: u64 = 100;
+/// How long a lagging node stays isolated at least, so that each client changes nodes ten times. On a busy host, the writes
+/// that end the fault can complete in one burst.
+const MOVES_MS: u64 = 500;
 /// How long a leader that has resumed stays isolated.
 const RESUMED_MS: u64 = 500;
 
@@ -178,6 +181,7 @@ impl Scenario {
     fn duration_ms(self, position: u64, script: &Script) -> u64 {
         STEP_MS
             + match (self, position) {
+                (Self::LaggingNode, _) => MOVES_MS,
                 (Self::LongPartition, _) => script.partition_ms,
                 (Self::PausedLeader, 1) => RESUMED_MS,
                 (Self::Restart, 1) => script.restart_ms,
