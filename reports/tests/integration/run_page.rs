@@ -187,7 +187,7 @@ fn a_system_that_ended_is_told_by_its_last_words_and_no_empty_tables() {
     assert!(!page.contains("id=\"claims\"") && !page.contains("Harness error"));
     // Where clients were served before, what they saw is told as ever.
     let mut served = sample_run::run(42, 2_000).judged("harness-error");
-    served.results.ended = run.results.ended;
+    (served.results.ended, served.results.system_error) = (run.results.ended, run.results.system_error);
     let page = run_page(&served.report());
     assert!(page.contains("<h1>Node crashed</h1>") && page.contains("id=\"claims\""));
 }

@@ -523,9 +523,10 @@ mod tests {
     fn every_systems_claims_are_models_of_the_checker() {
         for system in crate::config::registry::registry().systems() {
             for mode in system.read_modes() {
-                let is_level = mode.claim.parse::<splitbrain_isolation::Level>().is_ok();
+                let claim = claims::split(mode.claim).0;
+                let is_level = claim.parse::<splitbrain_isolation::Level>().is_ok();
                 assert!(
-                    catalog::model(mode.claim).is_ok() || is_level,
+                    catalog::model(claim).is_ok() || is_level || claim == crate::workload::ops::EVENTUAL,
                     "{} of {}",
                     mode.name,
                     system.name()
