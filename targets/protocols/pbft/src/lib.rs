@@ -42,7 +42,7 @@
 //! - A lagging replica accepts data only from f + 1 matching messages, or by a digest on which they agree.
 //!
 //! **Clients run inside nodes.** The client side of the protocol runs in the node that the client is connected to. It
-//! is always correct, even in a [traitor](splitbrain_consensus::Protocol::lie), which forges only its messages to other
+//! is always correct, even in a [traitor](splitbrain_consensus::Protocol::forge), which forges only its messages to other
 //! nodes.
 //!
 //! **Crash recovery.** A replica persists what it pre-prepares or prepares before it sends its vote, so it is still
