@@ -1,7 +1,7 @@
 //! The smallest protocol that uses all of the shell: node 1 always leads, and a write is committed once every
 //! member has persisted it. No votes, no terms, no availability.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::options::Configurable;
@@ -13,6 +13,8 @@ use splitbrain_service::wire::Era;
 
 const LEADER: NodeId = NodeId(1);
 const HEARTBEAT_MICROS: u64 = 10_000;
+/// How many requests a follower retransmits with each heartbeat.
+const RETRANSMITTED_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Entry {
@@ -83,6 +85,10 @@ pub(crate) struct SingleLeader<const SESSIONS: bool> {
     persisted: BTreeMap<NodeId, u64>,
     /// The last index at the time of each position not yet persisted.
     unpersisted: BTreeMap<u64, u64>,
+    /// The requests that await the leader. They are retransmitted, because the shell drops messages that a busy host delays.
+    forwarded: BTreeMap<RequestId, Message>,
+    /// The writes that the leader has received from followers.
+    received: BTreeSet<RequestId>,
     now: Time,
     next_heartbeat: Time,
     ready: Ready<Message, Record>,
@@ -103,6 +109,7 @@ impl<const SESSIONS: bool> SingleLeader<SESSIONS> {
 
     fn append(&mut self, entry: Entry) {
         assert_eq!(entry.index, self.last() + 1);
+        self.forwarded.remove(&entry.origin);
         self.entries.push(entry.clone());
         self.ready.records.push(Record::Entry(entry));
     }
@@ -120,6 +127,11 @@ impl<const SESSIONS: bool> SingleLeader<SESSIONS> {
             committed: self.committed,
         };
         self.send_to_all(&message);
+    }
+
+    fn forward(&mut self, id: RequestId, message: Message) {
+        self.forwarded.insert(id, message.clone());
+        self.ready.messages.push((LEADER, message));
     }
 
     fn send_to_all(&mut self, message: &Message) {
@@ -199,6 +211,8 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
             applied: 0,
             persisted: BTreeMap::new(),
             unpersisted: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
+            received: BTreeSet::new(),
             now,
             next_heartbeat: now,
             ready: Ready::empty(0),
@@ -234,6 +248,10 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
                 };
                 self.send_to_all(&message);
             }
+            let oldest = self.forwarded.values().take(RETRANSMITTED_MAX);
+            self.ready
+                .messages
+                .extend(oldest.map(|message| (LEADER, message.clone())));
         }
     }
 
@@ -243,7 +261,11 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
 
     fn receive(&mut self, from: NodeId, message: Message) {
         match message {
-            Message::Forward { id, command } => self.propose_here(id, command),
+            Message::Forward { id, command } => {
+                if self.received.insert(id) {
+                    self.propose_here(id, command);
+                }
+            }
             Message::Append {
                 entries,
                 last,
@@ -295,6 +317,9 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
             }
             Message::Read { id, query } => self.ready.effects.push(Effect::Read { id, query }),
             Message::ReadResult { id, result } => {
+                if self.forwarded.remove(&id).is_none() {
+                    return;
+                }
                 self.ready.effects.push(Effect::Respond {
                     id,
                     result,
@@ -309,9 +334,7 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
         if self.leads() {
             self.propose_here(id, command);
         } else {
-            self.ready
-                .messages
-                .push((LEADER, Message::Forward { id, command }));
+            self.forward(id, Message::Forward { id, command });
         }
     }
 
@@ -319,7 +342,7 @@ impl<const SESSIONS: bool> Protocol for SingleLeader<SESSIONS> {
         if mode == ReadMode::Local || self.leads() {
             self.ready.effects.push(Effect::Read { id, query });
         } else {
-            self.ready.messages.push((LEADER, Message::Read { id, query }));
+            self.forward(id, Message::Read { id, query });
         }
     }
 
