@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Parser as _;
 use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role, Version};
-use splitbrain_drivers::{Call, Completion, Connection, DRIVERS};
+use splitbrain_drivers::{Call, Completion, Connection, DRIVERS, Driver};
 use splitbrain_node::{NodeArgs, run_named};
 use splitbrain_service::forms::{Asked, asked};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
 use splitbrain_service::{Command, Registers, Response};
-use splitbrain_systems::{NodeAddrs, NodeSpec, System, catalog_spec, systems};
+use splitbrain_systems::{NodeAddrs, NodeSpec, System, systems};
 use tempfile::TempDir;
 
 /// Longer than any answer takes.
@@ -21,7 +21,8 @@ const LONG: Duration = Duration::from_secs(30);
 
 /// A node of its own at this address of the loopback, which ends with the test.
 struct Node {
-    system: &'static dyn System,
+    /// It has no settings, so it connects only to `at`.
+    driver: &'static dyn Driver,
     at: NodeAddrs,
     process: Running,
     _data: TempDir,
@@ -79,16 +80,8 @@ const ZOOKEEPER: &str = "printf '%s\\n' dataDir=./data clientPortAddress=$IP cli
     exec java -cp /usr/share/java/zookeeper.jar org.apache.zookeeper.server.ZooKeeperServerMain ./zoo.cfg";
 
 /// Starts the installed etcd or ZooKeeper.
-fn start_server(name: &str, at: NodeAddrs, data: &Path) -> (&'static dyn System, Running) {
+fn start_server(name: &str, at: NodeAddrs, data: &Path) -> (&'static dyn Driver, Running) {
     let driver = DRIVERS.iter().find(|driver| driver.name() == name).unwrap();
-    let system = catalog_spec(name)
-        .unwrap()
-        .unwrap()
-        .register(*driver, None)
-        .unwrap();
-    if let Some(missing) = system.properties().program.missing(None) {
-        panic!("{}; run scripts/setup-systems", missing.problem);
-    }
     let mut command = std::process::Command::new("sh");
     command
         .args(["-c", if name == "etcd" { ETCD } else { ZOOKEEPER }])
@@ -100,7 +93,7 @@ fn start_server(name: &str, at: NodeAddrs, data: &Path) -> (&'static dyn System,
         .env("PEER", at.peer.to_string())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    (system, Running::Process(command.spawn().unwrap()))
+    (*driver, Running::Process(command.spawn().unwrap()))
 }
 
 impl Node {
@@ -108,12 +101,15 @@ impl Node {
     async fn start(name: &str, address: [u8; 4]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let at = NodeAddrs::at(NodeId(1), IpAddr::from(address));
-        let (system, process) = match systems().iter().find(|system| system.name() == name) {
-            Some(bundled) => (*bundled, start_bundled(*bundled, at, data.path())),
+        let (driver, process) = match systems().iter().find(|system| system.name() == name) {
+            Some(bundled) => (
+                bundled.properties().driver,
+                start_bundled(*bundled, at, data.path()),
+            ),
             None => start_server(name, at, data.path()),
         };
         let node = Self {
-            system,
+            driver,
             at,
             process,
             _data: data,
@@ -123,31 +119,20 @@ impl Node {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(LONG, leads)
-            .await
-            .expect("a node that leads");
+        tokio::time::timeout(LONG, leads).await.expect(
+            "the node did not become the leader; if its server is missing, run scripts/setup-systems",
+        );
         node
     }
 
     async fn status(&self) -> Option<Role> {
-        let status = self
-            .system
-            .properties()
-            .driver
-            .status(self.at.endpoint(LONG))
-            .await;
+        let status = self.driver.status(self.at.endpoint(LONG)).await;
         status.ok().map(|status| status.role)
     }
 
     async fn connect(&self) -> Client {
-        let mut conn = self
-            .system
-            .properties()
-            .driver
-            .connect(self.at.endpoint(LONG), "c1")
-            .await
-            .unwrap();
-        if self.system.has_sessions() {
+        let mut conn = self.driver.connect(self.at.endpoint(LONG), "c1").await.unwrap();
+        if self.driver.has_sessions() {
             let body = RequestBody::Connect {
                 last_seen: Version(0),
             };
