@@ -28,8 +28,10 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     let Some((system, NEWEST)) = name.split_once('@') else {
         return Ok(None);
     };
-    let releases = releases(system);
-    let install = catalog_spec(system).and_then(|file| file.ok()?.install);
+    let Some(Ok(file)) = catalog_spec(system) else {
+        return Ok(None);
+    };
+    let (releases, install) = (file.releases(), file.install);
     if releases.is_empty() && install.is_none() {
         return Ok(None);
     }
@@ -52,12 +54,6 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     let name = format!("{system}@{version}");
     found.insert(system.to_owned(), name.clone());
     Ok(Some(name))
-}
-
-/// The known releases of a system in the catalog.
-pub(super) fn releases(system: &str) -> &'static [Release] {
-    let file = catalog_spec(system).and_then(std::result::Result::ok);
-    file.map_or(&[], |file| file.releases())
 }
 
 /// The newest version of the package whose specification has the system's version.
@@ -183,7 +179,8 @@ mod tests {
     #[test]
     fn the_servers_of_the_catalog_have_releases() {
         for system in ["etcd", "nats", "zookeeper"] {
-            assert!(!releases(system).is_empty(), "{system}");
+            let file = catalog_spec(system).unwrap().unwrap();
+            assert!(!file.releases().is_empty(), "{system}");
         }
         assert!(matches!(resolved("raft@newest"), Ok(None)));
     }

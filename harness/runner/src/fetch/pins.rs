@@ -80,14 +80,17 @@ pub(crate) fn sha256(file: &Path) -> io::Result<String> {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_systems::{CATALOG, Source};
+    use splitbrain_systems::{CATALOG, Source, catalog_spec};
 
-    use super::super::{conda, newest, pypi};
+    use super::super::{conda, pypi};
     use super::*;
 
     #[test]
     fn every_known_release_is_pinned() {
-        for release in CATALOG.iter().flat_map(|(name, _)| newest::releases(name)) {
+        let systems = CATALOG
+            .iter()
+            .map(|(name, _)| catalog_spec(name).unwrap().unwrap());
+        for release in systems.flat_map(|system| system.releases()) {
             let is_pinned = match release.source {
                 Source::Python { package, version, .. } => pypi::is_pinned(package, version),
                 Source::Conda(package) | Source::CondaWhole { package, .. } => {
