@@ -286,22 +286,25 @@ impl Test {
         let fail = |place: String, error: &dyn fmt::Display| {
             Failure::Input(format!("{}{place}: {error}", path.display()))
         };
+        let fail_at =
+            |error: &serde_json::Error| fail(format!(":{}:{}", error.line(), error.column()), error);
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
         not_newer(path, &text)?;
-        let mut stored: serde_json::Value = serde_json::from_str(&text)
-            .map_err(|error| fail(format!(":{}:{}", error.line(), error.column()), &error))?;
+        let mut stored: serde_json::Value = serde_json::from_str(&text).map_err(|error| fail_at(&error))?;
         migrate::test(&mut stored, |system| {
             let spec = catalog_spec(system)?.ok().filter(SystemSpec::has_server)?;
             serde_json::to_value(spec).ok()
         });
         Self::deserialize(&stored).map_err(|error| {
             let command = stored["command"].as_str().unwrap_or_default();
-            // Only an error in the text has a position.
-            let error = serde_json::from_str::<Self>(&text).err().unwrap_or(error);
-            with_program_hint(
-                fail(format!(":{}:{}", error.line(), error.column()), &error),
-                command,
-            )
+            // Only an error in the text has a position. The text may also have errors that the migration repaired.
+            let in_text = serde_json::from_str::<Self>(&text).err();
+            let is_same = |it: &serde_json::Error| it.to_string().starts_with(&error.to_string());
+            let failure = match in_text.filter(is_same) {
+                Some(error) => fail_at(&error),
+                None => fail(String::new(), &error),
+            };
+            with_program_hint(failure, command)
         })
     }
 
