@@ -62,6 +62,7 @@ pub mod staleness;
 pub mod stats;
 #[cfg(test)]
 mod testing;
+mod text;
 pub mod versions;
 mod wing_gong;
 mod write_index;

@@ -181,7 +181,7 @@ fn a_byte_order_mark_and_trailing_blank_lines_are_skipped() {
     let full = read(&written()).expect("it is whole").history;
     for (before, after) in [
         ("\u{feff}", ""),
-        ("\n\u{feff}", "\n\n"),
+        ("\u{feff}\n", "\n\n"),
         ("", "\r\n \n\n "),
         ("\n", " "),
     ] {

@@ -31,11 +31,9 @@ mod time_order;
 mod transactions;
 
 use std::fs::File;
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, Cursor, Read};
 use std::path::Path;
 use std::str::FromStr;
-
-use encoding_rs_io::DecodeReaderBytesBuilder;
 
 pub use edn::edn_value;
 pub use export::to_calls;
@@ -54,6 +52,7 @@ use crate::call::{
 use crate::history::{
     History, Outcome, Parsed, Problem, ReadError, Version, VersionScope, Warning, read_native_in_scope,
 };
+use crate::text;
 
 use fields::Fields;
 use plain::Names;
@@ -308,10 +307,7 @@ fn read_any(
     if is_binary {
         return sessions::read(input, Format::Dbcop).map_err(failed);
     }
-    let mut input = DecodeReaderBytesBuilder::new()
-        .utf8_passthru(true)
-        .strip_bom(true)
-        .build(input);
+    let mut input = text::decoded(input);
     let mut head = Vec::new();
     let read = (&mut input)
         .take(detect::HEAD_BYTES as u64)
@@ -334,7 +330,6 @@ fn read_any(
         return sessions::read(&mut input, format).map_err(failed);
     }
     if format == Format::Native {
-        let input = BufReader::with_capacity(1 << 18, input);
         let (mut parsed, versions) = read_native_in_scope(input, name)?;
         return Ok(Imported {
             format,

@@ -14,7 +14,8 @@ mod types;
 
 pub use error::{Problem, ReadError, Warning};
 pub use event::{Answer, DataModel, Event, EventKind, Header};
-pub use native::{Parsed, read_native, read_native_file, read_native_in_scope};
+pub(crate) use native::read_native_in_scope;
+pub use native::{Parsed, read_native, read_native_file};
 pub use native_writer::NativeWriter;
 pub use pair::{EventError, HistoryBuilder};
 pub use scope::{UnknownScope, VersionScope};

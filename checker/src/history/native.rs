@@ -19,13 +19,14 @@ use super::{
     Action, Answer, DataModel, Event, EventKind, Header, History, HistoryBuilder, Key, NodeName, Problem,
     ProcessId, ReadError, ReadModeId, Value, Version, VersionScope, Warning,
 };
+use crate::text;
 
 /// The value of the header's field `splitbrain`.
 pub(super) const MAGIC: &str = "history";
 /// The version of the format.
 pub(super) const VERSION: u32 = 1;
-/// The UTF-8 byte order mark.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+/// The size of the buffer that lines are read from.
+pub(super) const BUFFER_BYTES: usize = 256 << 10;
 /// The line length limit. It is far above any event, and keeps invalid input from exhausting memory.
 pub(super) const MAX_LINE_BYTES: usize = 64 * 1024;
 
@@ -47,7 +48,7 @@ pub struct Parsed {
 pub fn read_native_file(path: &Path) -> Result<Parsed, ReadError> {
     let name = path.display().to_string();
     match File::open(path) {
-        Ok(file) => read_native(BufReader::with_capacity(1 << 18, file), &name),
+        Ok(file) => read_native(file, &name),
         Err(error) => Err(ReadError {
             file: name,
             line: 0,
@@ -60,19 +61,20 @@ pub fn read_native_file(path: &Path) -> Result<Parsed, ReadError> {
 ///
 /// # Errors
 /// As [`read_native_file`].
-pub fn read_native(input: impl BufRead, name: &str) -> Result<Parsed, ReadError> {
-    read_native_in_scope(input, name).map(|(parsed, _)| parsed)
+pub fn read_native(input: impl Read, name: &str) -> Result<Parsed, ReadError> {
+    read_native_in_scope(text::decoded(input), name).map(|(parsed, _)| parsed)
 }
 
-/// Like [`read_native`], and also returns the version scope, if the header states it.
-///
-/// # Errors
-/// As [`read_native_file`].
-pub fn read_native_in_scope(
-    input: impl BufRead,
+/// Like [`read_native`] for decoded text, and also returns the version scope, if the header states it.
+pub(crate) fn read_native_in_scope(
+    input: impl Read,
     name: &str,
 ) -> Result<(Parsed, Option<VersionScope>), ReadError> {
-    read_in_pieces(input, name, Sizes::default())
+    read_in_pieces(
+        BufReader::with_capacity(BUFFER_BYTES, input),
+        name,
+        Sizes::default(),
+    )
 }
 
 /// Reads a history with these window and chunk sizes.
@@ -131,9 +133,8 @@ pub(super) fn read_header(
         if read > MAX_LINE_BYTES && line.last() != Some(&b'\n') || blank_bytes > MAX_LINE_BYTES {
             return Err(Problem::LineTooLong);
         }
-        let text = line.strip_prefix(MARK).unwrap_or(&line);
-        if !text.trim_ascii().is_empty() {
-            return parse_header(text);
+        if !line.trim_ascii().is_empty() {
+            return parse_header(&line);
         }
         blank_bytes += read;
     }

@@ -1,10 +1,11 @@
 //! Streaming a native history that may be larger than memory.
 
-use std::io::BufRead;
+use std::io::{BufReader, Read};
 
-use super::native::{Names, read_header};
+use super::native::{BUFFER_BYTES, Names, read_header};
 use super::native_lines::{Sizes, for_each_line};
 use super::{EventError, HistoryBuilder, Op, OpIndex, Problem, ReadError, Warning};
+use crate::text;
 
 /// The number of operations between updates of the horizon.
 const OPS_PER_HORIZON: u32 = 1024;
@@ -27,10 +28,11 @@ pub struct Streamed<'a> {
 /// # Errors
 /// As [`read_native`](super::read_native), or the first error of `each`.
 pub fn stream_native(
-    mut input: &mut dyn BufRead,
+    input: &mut dyn Read,
     name: &str,
     each: &mut dyn FnMut(Streamed<'_>) -> std::io::Result<()>,
 ) -> Result<Option<Warning>, ReadError> {
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, text::decoded(input));
     let mut number = 0;
     let mut read = || -> Result<Option<Warning>, Problem> {
         let (header, _) = read_header(&mut input, &mut number)?;

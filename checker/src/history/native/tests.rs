@@ -29,7 +29,7 @@ fn read_line_by_line(input: &mut impl BufRead, number: &mut u64) -> Result<Parse
             *number = 1;
             return Err(Problem::Empty);
         };
-        text = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line).to_vec();
+        text = line;
     }
     let (header, _) = parse_header(&text)?;
     let mut builder = HistoryBuilder::new(&header);

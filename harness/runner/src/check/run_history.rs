@@ -66,7 +66,7 @@ impl<'a> RunHistory<'a> {
         let (input, name) = open(file)?;
         let mut input = WithinRoom::new(input);
         let Some(ops) = test.ops() else {
-            let parsed = read_native(BufReader::with_capacity(BUFFER_BYTES, input), &name)?;
+            let parsed = read_native(input, &name)?;
             return Ok(Self {
                 warnings: parsed.warnings.iter().map(ToString::to_string).collect(),
                 ..Self::of_registers(parsed.history)

@@ -51,7 +51,7 @@ fn each_op(run: &RunFolder, each: &mut dyn FnMut(u64, &Op)) -> Option<()> {
         each(streamed.index.0.into(), streamed.op);
         Ok(())
     };
-    stream_native(&mut *operations::open(run)?, "the history", &mut pass)
+    stream_native(&mut operations::open(run)?, "the history", &mut pass)
         .ok()
         .map(drop)
 }
