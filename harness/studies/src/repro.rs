@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::Assessment;
+use splitbrain_reports::migrate;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use crate::config;
@@ -83,10 +84,8 @@ impl Attempt {
                 .filter_map(|line| serde_json::from_str(line).ok())
                 .collect();
         }
-        // Earlier versions left only the runs themselves.
-        let runs = fs::read_dir(run.path().join("repro/repro"));
-        let runs = runs.into_iter().flatten().flatten();
-        runs.filter_map(|entry| results_in(&entry.path()))
+        migrate::attempts(run.path())
+            .filter_map(|attempt| results_in(&attempt))
             .map(|results| Self::of(original, &results))
             .collect()
     }

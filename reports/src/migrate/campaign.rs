@@ -48,8 +48,7 @@ fn reproducer(json: &mut Value) {
 }
 
 /// The options that `run` implied for these arguments, up to release 4c60f84.
-#[must_use]
-pub fn former_defaults(arguments: &[String]) -> Vec<String> {
+pub(super) fn former_defaults(arguments: &[String]) -> Vec<String> {
     let has = |prefix: &str| arguments.iter().any(|word| word.starts_with(prefix));
     let is_register = arguments.iter().any(|word| word == "--workload=register");
     let keys = (is_register && !has("--key-distribution=")).then_some("--key-distribution=hot-and-cold");

@@ -6,13 +6,18 @@
 mod assessment;
 mod campaign;
 mod commands;
+mod night;
 mod results;
 mod test_file;
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
 use serde_json::Value;
 
-pub use campaign::{event, former_defaults, setup};
+pub use campaign::{event, setup};
 pub use commands::{argument, command, hashed_argument};
+pub use night::{FinishedUnit, night};
 pub use results::fault;
 pub(crate) use results::results;
 pub use test_file::test;
@@ -26,6 +31,12 @@ pub(crate) fn comparison(json: &mut Value) {
         // Session models were reported without the qualifier "per connection".
         set_default(row, "clients_moved", true.into());
     }
+}
+
+/// The directories of the attempts to reproduce a run that has no `repro.jsonl`. Releases up to 3574462 wrote none.
+pub fn attempts(run: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(run.join("repro/repro")).into_iter().flatten();
+    entries.flatten().map(|entry| entry.path())
 }
 
 /// The elements of an array in an object. Parsing reports a value of another type later.

@@ -49,7 +49,7 @@ pub(crate) struct Occurrence {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) location: Option<String>,
     /// The ID under which its bug was reported, if that is not the ID of its symptom.
-    #[serde(skip)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reported_id: Option<String>,
     /// Whether it is a crash before the load began.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,10 +1,13 @@
 //! What a nightly run observes about builds and bugs. Each event is a file in `DIR/events`, named after its hash.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::migrate;
 
@@ -12,6 +15,7 @@ use crate::bugs::{Checks, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::planning::plan::sha256;
 use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::Reproducer;
 use crate::failure::{Failure, Result};
 
@@ -28,7 +32,6 @@ pub(crate) enum Event {
     /// Marks the format of the nightly run: the IDs of its bugs depend only on their symptoms.
     IdentityBySymptom,
     /// The known issues of the bugs that spread or regress in the nightly run need no renewal afterward.
-    #[serde(skip)]
     KnownIssuesRenewed,
     /// `campaign close` was invoked after the nightly run, and after `number` other such events.
     Closed {
@@ -158,45 +161,45 @@ pub(crate) struct Replayed {
 }
 
 /// An event as it is stored. Merging copies the text, so that the hash still identifies it.
-pub(crate) struct EventFile {
+pub(crate) struct StoredEvent {
     pub(crate) hash: String,
+    /// One line of JSON.
     pub(crate) text: String,
-    event: Option<Event>,
 }
 
-impl Event {
-    /// Its hash, and its text on one line.
-    pub(crate) fn encode(&self) -> (String, String) {
-        let text = serde_json::to_string(self).expect("an event is plain data");
-        (sha256(text.as_bytes()), text)
-    }
-
-    /// The reverse of [`Self::encode`]. Returns `None` for an event that has no meaning.
-    pub(crate) fn decode(hash: &str, text: &str) -> std::result::Result<Option<Self>, String> {
-        if sha256(text.as_bytes()) != hash {
+impl StoredEvent {
+    /// The reverse of [`Event::encode`]. Returns `None` for an event that has no meaning.
+    pub(crate) fn decode(&self) -> std::result::Result<Option<Event>, String> {
+        if sha256(self.text.as_bytes()) != self.hash {
             return Err("an event is corrupt: its hash does not match; restore it from a backup".to_owned());
         }
-        let event = serde_json::from_str(text)
+        let event = serde_json::from_str(&self.text)
             .and_then(|json| migrate::event(json).map(serde_json::from_value).transpose());
         event.map_err(|error| format!("an event cannot be read: {error}; upgrade Splitbrain"))
     }
+}
+
+impl Event {
+    pub(crate) fn encode(&self) -> StoredEvent {
+        let text = serde_json::to_string(self).expect("an event is plain data");
+        let hash = sha256(text.as_bytes());
+        StoredEvent { hash, text }
+    }
 
     pub(crate) fn store(&self, night: &CampaignFolder) -> Result<()> {
-        let (directory, (hash, text)) = (directory(night), self.encode());
+        let (directory, StoredEvent { hash, text }) = (directory(night), self.encode());
         fs::create_dir_all(&directory).map_err(|error| Failure::not_writable(&directory, &error))?;
         write_durably(&directory.join(format!("{hash}.json")), text.as_bytes())
     }
 
     /// The events of a nightly run, in the order of their hashes.
     pub(crate) fn all(night: &CampaignFolder) -> Result<Vec<Self>> {
-        Ok(Self::files(night)?
-            .into_iter()
-            .filter_map(|file| file.event)
-            .collect())
+        let files = Self::files(night)?.into_iter();
+        Ok(files.filter_map(|(_, event)| event).collect())
     }
 
-    /// The files of those events.
-    pub(crate) fn files(night: &CampaignFolder) -> Result<Vec<EventFile>> {
+    /// The files of those events, each with its event.
+    pub(crate) fn files(night: &CampaignFolder) -> Result<Vec<(StoredEvent, Option<Self>)>> {
         let fail = |path: &Path, problem: String| Failure::Input(format!("{}: {problem}", path.display()));
         let directory = directory(night);
         let entries = fs::read_dir(&directory).and_then(|it| it.map(|entry| Ok(entry?.path())).collect());
@@ -208,16 +211,38 @@ impl Event {
         paths.retain(|path| path.extension().is_some_and(|it| it == "json"));
         paths.sort();
         let read = |path: &PathBuf| {
-            let text = fs::read_to_string(path).map_err(|error| fail(path, error.to_string()))?;
-            let hash = path
-                .file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned();
-            let event = Self::decode(&hash, &text).map_err(|problem| fail(path, problem))?;
-            Ok(EventFile { hash, text, event })
+            let stored = StoredEvent {
+                hash: path
+                    .file_stem()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned(),
+                text: fs::read_to_string(path).map_err(|error| fail(path, error.to_string()))?,
+            };
+            let event = stored.decode().map_err(|problem| fail(path, problem))?;
+            Ok((stored, event))
         };
         paths.iter().map(read).collect()
+    }
+
+    /// The events of a nightly run, with those that [`migrate::night`] derives if some are missing.
+    pub(crate) fn complete<'a>(night: &Night, stored: &'a [Self]) -> Cow<'a, [Self]> {
+        let recorded = BTreeSet::from_iter(Self::found(stored).filter_map(|it| it.unit.as_ref()));
+        let mut failed = night
+            .clean_records()
+            .filter(|(_, it)| it.failures().next().is_some());
+        if stored.contains(&Self::IdentityBySymptom) && failed.all(|(unit, _)| recorded.contains(&unit.id)) {
+            return Cow::Borrowed(stored);
+        }
+        let units = Vec::from_iter(night.clean_records().map(|(unit, record)| migrate::FinishedUnit {
+            unit: json!(unit),
+            record: json!(record),
+            system: unit.product().to_owned(),
+            reproducer: json!(Reproducer::of_unit(unit)),
+        }));
+        let events = stored.iter().map(|event| json!(event)).collect();
+        let events = migrate::night(events, &units, |finding| json!(Symptom::of_finding(finding)));
+        Cow::Owned(serde_json::from_value(events.into()).expect("the migration keeps events valid"))
     }
 
     /// The runs that showed bugs.

@@ -4,7 +4,6 @@ pub mod database;
 pub mod directory;
 pub(super) mod event;
 pub mod expiry;
-pub(super) mod migrate;
 pub mod record;
 pub mod results;
 pub mod setup;

@@ -143,7 +143,7 @@ impl Ledger {
     /// Adds a new bug, and returns its position.
     fn create(&mut self, context: &Context<'_>, seen: &Observation<'_>) -> usize {
         let reported = &seen.occurrence.reported_id;
-        let own = || Bug::id_for(&seen.found.system, &seen.occurrence.symptom, &Faults::new());
+        let own = || Bug::id_for(&seen.found.system, &seen.occurrence.symptom);
         let mut id = reported.clone().unwrap_or_else(own);
         // An acknowledgement of another bug must not cover this one.
         let is_taken =

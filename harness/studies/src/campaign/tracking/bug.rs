@@ -191,9 +191,9 @@ impl Bug {
         format!("{:.8}", sha256(text.as_bytes()))
     }
 
-    /// The ID of a bug with this symptom. `faults` distinguish it further.
-    pub(crate) fn id_for(system: &str, symptom: &Symptom, faults: &Faults) -> String {
-        Self::id_of(&serde_json::to_string(&(system, symptom, faults)).expect("it is plain data"))
+    /// The ID of a bug with this symptom. Stored IDs fix the hashed form, which ends with an empty list.
+    pub(super) fn id_for(system: &str, symptom: &Symptom) -> String {
+        Self::id_of(&serde_json::to_string(&(system, symptom, Faults::new())).expect("it is plain data"))
     }
 
     /// Whether it could not be replayed, and was closed because its tests passed in several nightly runs.

@@ -15,7 +15,6 @@ use crate::bugs::{Identity, Replay};
 use crate::campaign::execution::builds::{Builds, Target};
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::event::{CleanRuns, Event, Replayed};
-use crate::campaign::storage::migrate;
 use crate::campaign::storage::results::Night;
 
 /// A target is not replayed after this many failed starts, until it has started.
@@ -69,7 +68,7 @@ impl Context<'_> {
 impl Ledger {
     /// Adds the next nightly run.
     pub(crate) fn add(&mut self, night: &Night, events: &[Event]) {
-        let events = &migrate::events(night, events);
+        let events = &*Event::complete(night, events);
         let unknown = Builds::default();
         let builds = Event::builds(events).next();
         let context = Context {

@@ -5,7 +5,7 @@ use rusqlite::{Connection, Transaction, params};
 use super::{Nights, failure};
 use crate::campaign::planning::plan::Header;
 use crate::campaign::storage::directory::CampaignFolder;
-use crate::campaign::storage::event::Event;
+use crate::campaign::storage::event::{Event, StoredEvent};
 use crate::campaign::tracking::Ledger;
 use crate::failure::{Failure, Result};
 
@@ -25,8 +25,8 @@ pub(super) fn merge(
     directory: &CampaignFolder,
 ) -> Result<()> {
     let (campaign, night) = (&header.campaign, &header.night);
-    for file in Event::files(directory)? {
-        insert(transaction, name, header, (file.hash, file.text))?;
+    for (stored, _) in Event::files(directory)? {
+        insert(transaction, name, header, &stored)?;
     }
     if Event::builds(&read(transaction, name, campaign, night)?).count() <= 1 {
         return Ok(());
@@ -42,7 +42,7 @@ fn insert(
     connection: &Connection,
     name: &str,
     header: &Header,
-    (hash, text): (String, String),
+    StoredEvent { hash, text }: &StoredEvent,
 ) -> Result<()> {
     let statement = connection.prepare_cached("INSERT OR IGNORE INTO event VALUES (?1, ?2, ?3, ?4)");
     let inserted =
@@ -51,17 +51,20 @@ fn insert(
 }
 
 fn read(connection: &Connection, name: &str, campaign: &str, night: &str) -> Result<Vec<Event>> {
-    let rows = || -> rusqlite::Result<Vec<(String, String)>> {
+    let rows = || -> rusqlite::Result<Vec<StoredEvent>> {
         let query = "SELECT hash, event FROM event WHERE campaign = ?1 AND night = ?2 ORDER BY hash";
         let mut statement = connection.prepare_cached(query)?;
         statement
-            .query_map([campaign, night], |row| Ok((row.get(0)?, row.get(1)?)))?
+            .query_map([campaign, night], |row| {
+                Ok(StoredEvent {
+                    hash: row.get(0)?,
+                    text: row.get(1)?,
+                })
+            })?
             .collect()
     };
     let rows = rows().map_err(|error| failure(name, &error))?;
-    let events = rows
-        .iter()
-        .filter_map(|(hash, text)| Event::decode(hash, text).transpose());
+    let events = rows.iter().filter_map(|stored| stored.decode().transpose());
     let damaged = |problem| Failure::Input(format!("{name}: {campaign}, nightly run {night}: {problem}"));
     events.collect::<std::result::Result<_, _>>().map_err(damaged)
 }
@@ -77,7 +80,7 @@ impl Nights {
 
     /// Adds an event that no directory has to a nightly run.
     pub(crate) fn add_event(&self, header: &Header, event: &Event) -> Result<()> {
-        insert(&self.connection, &self.name, header, event.encode())
+        insert(&self.connection, &self.name, header, &event.encode())
     }
 
     /// The bugs after all nightly runs whose labels sort before `end`.
