@@ -1,4 +1,4 @@
-//! What ends a command early.
+//! The errors that end a command early.
 
 use std::path::Path;
 
@@ -6,21 +6,21 @@ use thiserror::Error;
 
 use crate::exit::Exit;
 
-/// A failure with its exit code. A verdict is not a failure: it is a result.
+/// An error with its exit code. A verdict is a result, not a failure.
 #[derive(Debug, Error)]
 pub enum Failure {
-    /// The command line or the configuration asks for something that cannot be.
+    /// The command line or the configuration is invalid.
     #[error("{0}")]
     Usage(String),
-    /// A file that was handed in cannot be used.
+    /// An input file cannot be used.
     #[error("{0}")]
     Input(String),
-    /// The host lacks or forbids something, or an input or output failed.
+    /// The host lacks a feature or a permission, or an I/O operation failed.
     #[error("{problem}{}", mend_line(mend.as_deref()))]
     Host {
-        /// What is wrong.
+        /// The cause.
         problem: String,
-        /// The one line that mends it, where there is one.
+        /// A one-line fix, if one is known.
         mend: Option<String>,
     },
 }
@@ -29,7 +29,7 @@ pub enum Failure {
 pub type Result<T> = std::result::Result<T, Failure>;
 
 impl Failure {
-    /// A failure of the host that has no known mend.
+    /// A host failure without a known fix.
     pub fn host(problem: impl Into<String>) -> Self {
         Self::Host {
             problem: problem.into(),
@@ -62,7 +62,7 @@ impl Failure {
     }
 }
 
-/// How the line of a failure begins that holds the command that fixes it.
+/// The prefix of the line that gives the fix for a failure.
 pub(crate) const MEND: &str = "to fix it: ";
 
 fn mend_line(mend: Option<&str>) -> String {
@@ -79,7 +79,7 @@ pub(crate) fn host(doing: &str, error: &dyn std::error::Error) -> Failure {
     Failure::host(format!("{doing} failed: {}", causes(error)))
 }
 
-/// An error and what caused it.
+/// An error with its chain of causes.
 pub(crate) fn causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

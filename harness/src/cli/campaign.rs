@@ -306,7 +306,7 @@ fn run(args: &RunArgs) -> Result<Exit> {
         .exit(FailOn::Unknown)?
         .worst(interrupted.unwrap_or(Exit::Pass));
     output::print(&report.text(output::width()));
-    // What was found stays what it is, whether it can be drawn or not.
+    // A failure to render the dashboard does not change the results.
     match dashboard::of_folder(&folder, partition) {
         Ok(page) => {
             output::print(&format!("\npage: {}\n", page.display()));
@@ -404,7 +404,7 @@ impl ShownGate {
 
 fn merge(args: &MergeArgs) -> Result<Exit> {
     let dashboards = args.gate.dashboards()?;
-    // `nights/*` names what searches have learned as well.
+    // `nights/*` also matches the saved state of the searches.
     let several = args.dirs.len() > 1;
     let dirs = args
         .dirs
@@ -412,7 +412,7 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
         .filter(|dir| !several || !CampaignFolder::is_memory(dir));
     let folders = dirs.map(|dir| CampaignFolder::open(dir));
     let folders = folders.collect::<Result<Vec<CampaignFolder>>>()?;
-    // If it cannot take them in, the file stays, without nights: another merge may be at work on it.
+    // If the merge fails, the empty database stays, because another merge may be using it.
     Nights::create(&args.output)?.merge(&folders)?;
     output::print(&format!("{}\n", args.output.display()));
     if let Some(days) = args.expiry.keep_days {

@@ -30,7 +30,7 @@ use crate::store::RunFolder;
 
 use crate::workload::Model;
 
-/// What `check --help` ends with.
+/// The text at the end of `check --help`.
 pub(super) const MORE: &str = "\
 Exit codes: 0 valid, 1 violation, 2 invalid file or option, 3 unknown. With several files, the first of 1, 2 and 3 applies.";
 
@@ -62,7 +62,7 @@ pub(crate) struct CheckArgs {
     html: Option<PathBuf>,
 }
 
-/// Checks every file; exits by the worst.
+/// Checks every file, and returns the exit code of the worst verdict.
 pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     crate::store::limits::memory_bytes()?;
     let names = args
@@ -79,7 +79,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     }
     each.extend(each.is_empty().then(|| args.clone()));
     let wanted = |args: &CheckArgs| match args.by.consistency() {
-        // `eventual` is judged of calls alone, by rules of its own.
+        // `eventual` is checked only on calls, and has its own rules.
         Some(name) if !args.by.is_eventual() => isolation::wanted(name).map(Some),
         _ => Ok(None),
     };
@@ -118,7 +118,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
                     });
                     exit(report.verdict).worst(checked.write(file, read.first(), args))
                 }
-                // One bad file does not keep the others from being judged.
+                // One invalid file does not prevent the others from being checked.
                 Err(failure) => {
                     verdicts.push(None);
                     output::note(&format!("error: {failure}"));
@@ -185,7 +185,7 @@ fn check_file(
         *kept = orders;
     }
     let read = &kept[0];
-    // The limit is for judging: a pipe may be slow.
+    // The time limit applies only to checking, because a pipe may be slow.
     let needs_default = read.format.has_only_sessions() && args.by.consistency().is_none();
     let by = &match args.by().model() {
         _ if !needs_default => args.by(),
@@ -268,7 +268,7 @@ fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
     Ok(Some(checked))
 }
 
-/// Checks transactions in flat arrays, where these suffice for all that is asked.
+/// Checks transactions in flat arrays, if those suffice for the requested options.
 fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
     let is_other = !matches!(asked, None | Some(Consistency::Linearizable))
         || !matches!(args.format, None | Some(Format::JepsenEdn | Format::Plume))
@@ -340,7 +340,7 @@ struct Checked {
     report: FileReport,
 
     model: Model,
-    /// What shows the verdict, where a witness is wanted.
+    /// The evidence for the verdict, if a witness was requested.
     certificate: Option<Certified>,
 }
 
@@ -429,7 +429,8 @@ impl Checked {
         Ok(())
     }
 
-    /// Writes the page and the witness that are asked for. Whatever becomes of them, the verdict stands, and was told.
+    /// Writes the requested HTML page and witness. The verdict has already been printed, and an error here
+    /// does not change it.
     fn write(self, file: &Path, read: Option<&Imported>, args: &CheckArgs) -> Exit {
         let page = args.html.as_ref().zip(read).map(|(html, read)| {
             visualise::write(html, read, self.model, &self.report, args).map(|()| Exit::Pass)
@@ -469,7 +470,7 @@ pub(super) fn format_warnings(format: Format, consistency: &str, verdict: ClaimV
     warnings
 }
 
-/// What a reason ends with where something is wrong with the file.
+/// The suffix of a reason, if the file has problems.
 pub(super) fn caveats(read: &Imported) -> String {
     let caveat = |warning: &Warning| match warning {
         Warning::CutOff { .. } => "; the last line is truncated and was not checked",
@@ -486,27 +487,27 @@ impl CheckArgs {
         }
     }
 
-    /// What the histories are judged by.
+    /// The options for checking the histories.
     pub(super) fn by(&self) -> JudgeOptions {
         self.by.with_certificate(self.witness.is_wanted())
     }
 
-    /// The format asked for.
+    /// The requested input format.
     pub(super) fn format(&self) -> Option<Format> {
         self.format
     }
 
-    /// Whether output is for programs.
+    /// Whether the output is JSON.
     pub(super) fn is_json(&self) -> bool {
         self.json
     }
 
-    /// The histories.
+    /// The history files.
     pub(super) fn files(&self) -> &[PathBuf] {
         &self.files
     }
 
-    /// Where the page goes, if one is asked for.
+    /// The path of the HTML page, if one was requested.
     pub(super) fn html(&self) -> Option<&Path> {
         self.html.as_deref()
     }

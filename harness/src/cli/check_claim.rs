@@ -21,8 +21,9 @@ use crate::report::responders;
 use crate::test_file::Test;
 use crate::workload::Model;
 
-/// Judges what was `read` of the run whose folder `file` is, by what its read modes claim; `None` if it is no such folder, or something
-/// else is asked for. Says what was judged against.
+/// Checks the history that was `read` from the run directory `file` against the claims of its read modes. The
+/// result includes the name of what was checked. Returns `None` if `file` is not a run directory, or the
+/// options request another check.
 ///
 /// # Errors
 /// If the test of the run cannot be read, or has no such read mode.
@@ -42,8 +43,8 @@ pub(super) fn judge_run(
     Ok(Some((ops.model, OWN_CLAIMS, judged)))
 }
 
-/// Checks the claims of the run in the directory `file` without loading its history. `None` unless it is a long run and nothing else
-/// is asked for.
+/// Checks the claims of the run in the directory `file` without loading its history. Returns `None` unless it
+/// is a long run and the options request no other check.
 ///
 /// # Errors
 /// If the run cannot be read, or has no such read mode.
@@ -76,7 +77,7 @@ pub(super) fn judge_long_run(file: &Path, by: &JudgeOptions) -> Result<Option<(M
     Ok(Some((model.into(), Format::Native, judged)))
 }
 
-/// The verdict on all claims, or on that of the read mode that is asked for.
+/// The verdict on all claims, or on that of the requested read mode.
 fn in_short_for(test: &Test, mut checked: Checked, ops: usize, by: &JudgeOptions) -> Result<Judged> {
     if let Some(name) = by.read_mode() {
         let known: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
@@ -97,10 +98,11 @@ pub(super) fn model_of(file: &Path, by: &JudgeOptions) -> Option<Model> {
     by.model().or_else(|| Some(test_of(file, by).ok()??.ops()?.model))
 }
 
-/// The test of the run whose folder `file` is; `None` if it is no such folder, or something else is asked for than what the run claims.
+/// The test of the run in the directory `file`. Returns `None` if `file` is not a run directory, or the
+/// options request a check other than the run's claims.
 fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
     let path = file.join("test.json");
-    // Other tools leave a file of this name as well.
+    // Other tools also write a file with this name.
     let is_ours = || fs::read_to_string(&path).is_ok_and(|text| text.contains("\"splitbrain\""));
     match by.leaves_all_to_the_run() && is_ours() {
         true => Test::read(&path).map(Some),

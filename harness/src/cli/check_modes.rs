@@ -1,5 +1,5 @@
-//! `check` of histories with read modes: what holds for the reads of one need not hold for those of another, which may
-//! promise less.
+//! `check` for histories with read modes. Each mode is checked separately, because some claim weaker
+//! consistency than others.
 
 use std::path::Path;
 
@@ -17,27 +17,27 @@ use crate::names;
 use crate::output;
 use crate::test_file::{JudgedMode, Test};
 
-/// What stands for the mode of reads that name none, where others do.
+/// The label for reads without a mode, in a history in which other reads have one.
 pub(super) const NAMELESS: &str = "reads without a mode";
-/// What several read modes were judged against that claim different models.
+/// The label for a check of several read modes that claim different models.
 pub(super) const OWN_CLAIMS: &str = "own-claims";
 
-/// What the reads of each mode are judged against.
+/// The consistency model against which the reads of each mode are checked.
 pub(super) struct Claims {
-    /// What the read modes of a run claim.
+    /// The claims of a run's read modes.
     own: Vec<(String, Consistency)>,
-    /// What all others are judged against.
+    /// The model for all other modes.
     other: Consistency,
     /// How the system of the run counts versions.
     versions: Option<VersionScope>,
     /// Whether the run's system must give every write a version of its own.
     versions_must_differ: bool,
-    /// The read modes of the run, as its test has them.
+    /// The read modes in the run's test.
     modes: Vec<JudgedMode>,
 }
 
 impl Claims {
-    /// The model asked for; else what the run claimed whose folder `file` is.
+    /// The requested model, or else the claims of the run in the directory `file`.
     pub(super) fn of(file: &Path, asked: Option<Consistency>, by: &JudgeOptions) -> Result<Self> {
         let test = file.join("test.json");
         let mut claims = Self {
@@ -65,7 +65,7 @@ impl Claims {
         Ok(claims)
     }
 
-    /// Whether all are judged by their values alone, so that nothing depends on versions.
+    /// Whether all modes are checked by their values alone, so that versions do not matter.
     fn are_linearizable(&self) -> bool {
         let mut all = self.own.iter().map(|(_, claim)| *claim).chain([self.other]);
         all.all(|claim| claim == Consistency::Linearizable)
@@ -77,8 +77,8 @@ impl Claims {
     }
 }
 
-/// Judges the mode asked for, or each on its own where there are several. Modes that are all linearizable must be so
-/// together, since they show one register. Says what was judged against.
+/// Checks the requested mode, or else each mode separately. Linearizable modes must also be linearizable
+/// together, because they read the same register. Also returns the name of the model that was checked.
 pub(super) fn judge_modes(
     history: &History,
     versions: Option<VersionScope>,
@@ -91,7 +91,7 @@ pub(super) fn judge_modes(
         claims.versions_must_differ || claims.are_linearizable() || versions == Some(VersionScope::InValues);
     let ordered = Ordered::new(history, versions.or(claims.versions), must_differ);
     let (history, versions) = (&*ordered.history, ordered.versions.unwrap_or_default());
-    // With one of so many parts of the time that is left.
+    // Each check gets the remaining time divided by `parts`.
     let judged = |part: &History, mode: Option<&str>, model: Consistency, parts: u32| {
         let mut found = judge_registers(part, versions, Some(&naming), mode, model, &by.for_part(parts));
         found.reason =
@@ -121,7 +121,8 @@ pub(super) fn judge_modes(
         file.display()
     ));
     let (mut undecided, mut warnings, mut models) = (None, Vec::new(), Vec::new());
-    // Each read mode has its share, so that none hides what another one broke; and so have reads of no mode, and all together.
+    // Each read mode gets a share of the time, so that a slow check cannot hide another mode's violation. So
+    // do the reads without a mode, and the combined check.
     let shares = (1..=history.read_modes.len() as u32 + 2).rev();
     for ((name, part), shares) in parts(history).zip(shares) {
         let model = claims.of_mode(&name);
@@ -181,8 +182,8 @@ pub(super) fn judge_modes(
     Ok((first.name(), whole))
 }
 
-/// The parts of a history with several read modes: for each its reads and all updates, and where some ok reads name no
-/// mode, these.
+/// Splits a history by read mode. Each part has the reads of one mode and all updates. Successful reads
+/// without a mode form another part.
 fn parts(history: &History) -> impl Iterator<Item = (String, History)> + '_ {
     let modes = history.read_modes.iter().enumerate();
     let named = modes.map(|(at, name)| (name.clone(), history.for_read_mode(ReadModeId(at as u8))));
@@ -226,7 +227,7 @@ mod tests {
     use crate::cli::{Cli, Command};
     use crate::options::TestOptions;
 
-    /// A write, which `log` then reads; `leader-local` does not, at a node that led before.
+    /// A write that `log` then reads, and that `leader-local` misses at a former leader.
     const HISTORY: &str = r#"{"splitbrain":"history","version":1,"model":"register","nodes":["n1","n2"],"read_modes":["log","leader-local"]}
 {"time":10,"type":"invoke","process":0,"f":"write","key":0,"value":1,"read_mode":"log","node":"n1"}
 {"time":20,"type":"ok","process":0,"f":"write","key":0,"value":1,"version":1,"served_by":"n1","term":2}
@@ -264,7 +265,7 @@ mod tests {
         assert!(reason.contains("log linearizable, leader-local "), "{reason}");
         let (model, verdict, _) = judge(folder.path(), "--read-mode=log");
         assert_eq!((model, verdict), ("linearizable", ClaimVerdict::Valid));
-        // What is asked for outranks them, and a file alone claims nothing.
+        // An explicit option overrides the claims, and a history file alone has none.
         for (file, options) in [(folder.path(), "--consistency=linearizable"), (&file, "")] {
             let (model, verdict, reason) = judge(file, options);
             assert_eq!(

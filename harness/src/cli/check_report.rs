@@ -17,36 +17,37 @@ use crate::failure::Failure;
 use crate::output;
 use crate::workload::ops::OWN_RULE;
 
-/// What `--json` says of one file.
+/// The `--json` output for one file.
 #[derive(Debug, Serialize)]
 pub(super) struct FileReport {
     pub(super) file: String,
     pub(super) format: &'static str,
     pub(super) model: &'static str,
     pub(super) consistency: &'static str,
-    /// The mode asked for; else, of several, the one that the verdict is about.
+    /// The requested read mode, or else the one that the verdict is about.
     pub(super) read_mode: Option<String>,
-    /// What registers are said to have held at first, in EDN, if anything is.
+    /// The initial value of the registers in EDN, if one was specified.
     pub(super) initial: Option<String>,
     pub(super) ops: usize,
     pub(super) verdict: ClaimVerdict,
     pub(super) reason: String,
     /// The observations from which the verdict is derived. The field `warnings` repeats its limits.
     pub(super) assessment: Assessment,
-    /// Why the verdict says less than it seems to, a sentence each.
+    /// The limitations of the verdict, one sentence each.
     pub(super) warnings: Vec<String>,
     /// What was not decided when a limit was reached.
     pub(super) undecided: Option<Left>,
     pub(super) parse_ms: f64,
     pub(super) check_ms: f64,
     pub(super) counterexample: Option<Counterexample>,
-    /// What `--explain` adds for people.
+    /// The text that `--explain` adds.
     pub(super) explanation: Option<Explanation>,
-    /// Of transactions that were not checked for a single isolation level.
+    /// Set for transactions that were not checked against a single isolation level.
     pub(super) isolation: Option<IsolationReport>,
 }
 
-/// What became of several files, with the names of all that are not valid: the exit code tells of the worst alone.
+/// Summarizes several files, and names those that are not valid, because the exit code reflects only the
+/// worst.
 pub(super) fn summary(files: &[PathBuf], found: &[Option<ClaimVerdict>]) -> Option<String> {
     let told = [
         (Some(ClaimVerdict::Valid), "valid"),
@@ -67,7 +68,7 @@ pub(super) fn summary(files: &[PathBuf], found: &[Option<ClaimVerdict>]) -> Opti
     (files.len() > 1).then(|| format!("{} files:\n  {}", files.len(), lines.join("\n  ")))
 }
 
-/// What `--json` says of a file that could not be judged.
+/// The `--json` output for a file that could not be checked.
 pub(super) fn unreadable(file: &Path, failure: &Failure) -> String {
     let line = serde_json::json!({"file": file.display().to_string(), "error": failure.to_string()});
     format!("{line}\n")
@@ -78,13 +79,15 @@ impl FileReport {
         About {
             format: self.format,
             model: self.model,
-            // What holds against some reads holds against all together, and only modes with a name can be named.
+            // A violation among some reads is also one among all reads, and only a named mode can be
+            // reported.
             read_mode: self.read_mode.as_deref().filter(|mode| *mode != NAMELESS),
             initial: self.initial.as_deref(),
         }
     }
 
-    /// What it was checked for, as people call it: transactions that are linearizable are strictly serializable.
+    /// The usual name of the model that was checked. For transactions, linearizability is called strict
+    /// serializability.
     pub(super) fn held_to(&self) -> &'static str {
         let has_transactions = self.model.parse().is_ok_and(has_transactions);
         match self.consistency == Consistency::Linearizable.name() && has_transactions {

@@ -7,16 +7,16 @@ use clap_complete::{CompleteEnv, Shell};
 use super::Cli;
 use crate::failure::{Failure, Result};
 
-/// The variable by which a shell's script asks.
+/// The environment variable with which a shell's script requests completions.
 const ASKED_BY: &str = "SPLITBRAIN_COMPLETE";
 const PROGRAM: &str = "splitbrain";
 
-/// Answers a shell, and ends the program, if one asks.
+/// Prints the completions and exits, if a shell has requested them.
 pub(super) fn answer() {
     CompleteEnv::with_factory(Cli::command).var(ASKED_BY).complete();
 }
 
-/// The script by which a shell asks.
+/// The completion script for a shell.
 ///
 /// # Errors
 /// [`Failure::Host`] if there is none for this shell.
@@ -31,7 +31,7 @@ pub(super) fn script(shell: Shell) -> Result<String> {
         .map_err(|error| Failure::host(format!("cannot write the completions: {error}")))?;
     let mut script = String::from_utf8_lossy(&script).into_owned();
     if shell == Shell::Zsh {
-        // Zsh reads the script when something is to be completed for the first time, and expects an answer then.
+        // Zsh loads the script at the first completion, and expects the candidates from that call too.
         script += "[[ $funcstack[1] == _splitbrain ]] && _clap_dynamic_completer_splitbrain\n";
     }
     Ok(script)

@@ -1,4 +1,4 @@
-//! `doctor`: which faults are possible here for this user, found out by trying, and how to enable the others.
+//! `doctor`: tests which faults this user can inject on this host, and explains how to enable the others.
 
 use std::process::ExitCode;
 
@@ -40,15 +40,15 @@ pub(super) struct DoctorArgs {
     json: bool,
 }
 
-/// One thing that runs need.
+/// One requirement of runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Check {
     /// `sandbox`, or the name of a fault.
     name: &'static str,
     possible: bool,
-    /// How it was found out, or why it is impossible.
+    /// How it was verified, or why it is unavailable.
     reason: String,
-    /// The one line that mends it, where there is one.
+    /// A one-line fix, if one is known.
     mend: Option<String>,
 }
 
@@ -57,7 +57,7 @@ struct Findings {
     /// `root` or `user`.
     privilege: &'static str,
     checks: Vec<Check>,
-    /// The systems of others. That one is not installed is no fault of the host.
+    /// The third-party systems. A missing one is not a host failure.
     systems: Vec<Check>,
     /// What container images may need. None of it is required.
     images: Vec<Check>,
@@ -65,10 +65,10 @@ struct Findings {
     virtual_clocks: Check,
 }
 
-/// Tries everything, and says what it found.
+/// Runs all checks, and prints their results.
 ///
 /// # Errors
-/// [`Failure::Host`] if not even trying is possible.
+/// [`Failure::Host`] if the checks cannot be run.
 pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
     if args.system.is_some() {
         let options = TestOptions {
@@ -213,7 +213,7 @@ format!("sudo apt-get install uidmap\n  sudo usermod --add-subuids {range} --add
     ]
 }
 
-/// Whether the systems are installed that are no part of this program.
+/// Checks which third-party systems are installed.
 fn foreign_systems() -> Vec<Check> {
     let foreign = registry().systems().iter().filter(|system| !system.is_bundled());
     let check = |system: &&dyn System| {

@@ -36,7 +36,7 @@ pub(super) struct ExportArgs {
     format: Option<Format>,
 }
 
-/// Writes the history, and says on stderr what the format cannot hold of it.
+/// Writes the history, and reports on stderr what the format cannot represent.
 pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
     if !matches!(args.to, Format::Native | Format::JepsenEdn | Format::ElleJson) {
         return Err(Failure::Usage(ExportError::ReadOnly(args.to).to_string()));
@@ -62,7 +62,7 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
         }
         Some(out) => to_file(&read, args, out)?,
         None => match written(&read, args, io::stdout().lock()) {
-            // A reader that went away, as `head` does, wants no more.
+            // A broken pipe, as after `head`, is not an error.
             Err(ExportError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
                 return Ok(Exit::Pass);
             }
@@ -75,7 +75,8 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
     Ok(Exit::Pass)
 }
 
-/// The history with the reads of the mode asked for. Other tools know of no modes, and take all reads for linearizable.
+/// The history with only the reads of the requested mode. Other tools have no read modes, and treat all reads
+/// as linearizable.
 fn of_mode(mut read: Imported, args: &ExportArgs) -> Result<Imported> {
     match (&mut read.content, &args.read_mode) {
         (Content::Native(parsed), Some(mode)) => {
@@ -99,8 +100,8 @@ fn of_mode(mut read: Imported, args: &ExportArgs) -> Result<Imported> {
     Ok(read)
 }
 
-/// Writes beside `out` first, so that a failure half-way leaves nothing that looks like a history. What is no file, such as
-/// a pipe, is written to and never replaced.
+/// Writes a temporary file next to `out` first, so that a failure leaves no partial history. Anything but a
+/// regular file, such as a pipe, is written directly and never replaced.
 fn to_file(read: &Imported, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> {
     let shown = out.display().to_string();
     if fs::symlink_metadata(out).is_ok_and(|about| !about.is_file()) {
@@ -118,7 +119,7 @@ fn to_file(read: &Imported, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> 
         Ok(losses)
     };
     whole().map_err(|error| {
-        // What is left of it is of no use, and the failure is what must be told.
+        // The partial file is useless, and the write error is the one to report.
         let _ = fs::remove_file(&beside);
         failure(args, &shown, error)
     })

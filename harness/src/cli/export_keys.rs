@@ -11,10 +11,10 @@ use splitbrain_checker::codec::{self, ExportError, Format, Imported, Loss};
 use crate::failure::{Failure, Result};
 use crate::output;
 
-/// The longest name of a file that is made of a key, in bytes: file systems allow 255.
+/// The maximum length of a file name derived from a key, in bytes. File systems allow 255.
 const NAME_MAX: usize = 200;
 
-/// The end of the files' names, by which elle-cli finds out how to read them.
+/// The file extension, from which elle-cli detects the format.
 fn extension(format: Format) -> Option<&'static str> {
     match format {
         Format::JepsenEdn => Some("edn"),
@@ -23,10 +23,10 @@ fn extension(format: Format) -> Option<&'static str> {
     }
 }
 
-/// That the format and the folder are good for it, before anything is read.
+/// Validates the format and the output directory, before the history is read.
 ///
 /// # Errors
-/// [`Failure::Usage`] if not.
+/// [`Failure::Usage`] if either is unsuitable.
 pub(super) fn check(format: Format, out: Option<&Path>) -> Result<()> {
     let problem = match (extension(format), out) {
         (None, _) => {
@@ -49,7 +49,7 @@ fn is_taken(out: &Path) -> bool {
     }
 }
 
-/// Writes the files to a folder beside `out` first, so that a failure half-way leaves nothing that looks whole.
+/// Writes to a temporary directory next to `out` first, so that a failure leaves no partial export.
 pub(super) fn write(
     read: &Imported,
     format: Format,
@@ -57,7 +57,7 @@ pub(super) fn write(
 ) -> std::result::Result<Vec<Loss>, ExportError> {
     let (parts, mut losses) = read.each_key()?;
     let extension = extension(format).unwrap_or_default();
-    // Without a slash at the end.
+    // Removes any trailing slash.
     let out = out.components().as_path();
     let mut beside = out.as_os_str().to_owned();
     beside.push(".part");
@@ -75,7 +75,7 @@ pub(super) fn write(
         Ok(fs::rename(&beside, out)?)
     };
     whole().inspect_err(|_| {
-        // What is left of it is of no use, and the failure is what must be told.
+        // The partial directory is useless, and the write error is the one to report.
         let _ = fs::remove_dir_all(&beside);
     })?;
     let files = output::plural(parts.len() as u64, "file");
@@ -83,7 +83,7 @@ pub(super) fn write(
     Ok(losses)
 }
 
-/// Adds what one file lacks to what others do.
+/// Adds the losses of one file to those of the others.
 fn add(losses: &mut Vec<Loss>, loss: Loss) {
     match losses.iter_mut().find(|known| known.what == loss.what) {
         Some(known) => known.count += loss.count,
@@ -91,7 +91,8 @@ fn add(losses: &mut Vec<Loss>, loss: Loss) {
     }
 }
 
-/// A name for the file of the key with this number, such as `key-7`. Where another has it already, the number tells them apart.
+/// The file name for the key with this number, such as `key-7`. If that name is taken, the number makes it
+/// unique.
 fn unused_name(key: Option<&Datum>, number: usize, taken: &mut HashSet<String>) -> String {
     let text = match key {
         None => "history".to_owned(),

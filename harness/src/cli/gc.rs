@@ -1,4 +1,4 @@
-//! `gc`: stored runs that passed, made smaller.
+//! `gc`: compacts stored runs that passed.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ pub(super) struct GcArgs {
     images: Option<Span>,
 }
 
-/// Shrinks what need not be kept whole.
+/// Compacts the runs that need not be kept in full.
 pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
     if let Some(age) = args.images {
         let (count, bytes) = splitbrain_runner::fetch::image::collect(age.0)?;
@@ -56,7 +56,8 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
     around.dedup();
     let mut exit = Exit::Pass;
     for folder in around {
-        // The runs are smaller already, and the next `gc` would not come by here: so it is said what is left to do.
+        // The runs are already compacted, so the next `gc` would not retry this. The user must render the
+        // report.
         if let Err(failure) = draw_again(folder) {
             let folder = quoted(&folder.display().to_string());
             output::note(&format!(
@@ -74,7 +75,7 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
     Ok(exit)
 }
 
-/// Draws the page of a comparison or a campaign again, whose links to runs would lead nowhere.
+/// Renders the report of a comparison or a campaign again, because its links to compacted runs are broken.
 fn draw_again(folder: &Path) -> Result<()> {
     if let Some(comparison) = ComparisonFolder::open(folder) {
         compare::redraw(&comparison)?;

@@ -14,12 +14,12 @@ use crate::output;
 use crate::store::compaction;
 use crate::workload::Model;
 
-/// What stands for standard input.
+/// The argument that means standard input.
 const STDIN: &str = "-";
-/// What a file that gzip made begins with.
+/// The magic number of a gzip file.
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-/// The files of a folder that may hold its history, the one that says most first: of a run of ours, also of one that was
-/// made smaller, and of one of Jepsen's.
+/// The names of the history file in a directory, in order of preference: those of a Splitbrain run, a
+/// compacted run, and a Jepsen run.
 const HISTORIES: [&str; 5] = [
     "history.jsonl",
     compaction::COMPRESSED,
@@ -28,15 +28,15 @@ const HISTORIES: [&str; 5] = [
     "jepsen.log",
 ];
 
-/// What leads to the last run in a store.
+/// The link to the latest run in a store.
 const LATEST: &str = "latest";
 
-/// Whether standard input is meant.
+/// Whether the argument means standard input.
 pub(super) fn is_stdin(file: &Path) -> bool {
     file == Path::new(STDIN)
 }
 
-/// The file of a history. The folder of a run stands for its own, as it does for `report`.
+/// The path of the history file. As for `report`, a run's directory stands for its history.
 pub(super) fn history_of(file: &Path) -> PathBuf {
     match file.is_dir() {
         true => in_folder(file).unwrap_or_else(|| file.join(HISTORIES[0])),
@@ -49,15 +49,16 @@ fn in_folder(folder: &Path) -> Option<PathBuf> {
     files.into_iter().find(|file| file.is_file())
 }
 
-/// Whether two paths lead to one file that is there.
+/// Whether two paths refer to the same existing file.
 pub(super) fn is_same_file(a: &Path, b: &Path) -> bool {
     matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
 
-/// Reads a history, in `format` or whatever it looks like, and notes what was lost of it.
+/// Reads a history in `format` or the detected format, and prints a note on anything that could not be
+/// imported.
 ///
 /// # Errors
-/// [`Failure::Input`] where it cannot be read or is none, with the line.
+/// [`Failure::Input`] if it cannot be read or parsed. The error gives the line.
 pub(super) fn read(file: &Path, format: Option<Format>, model: Option<Model>) -> Result<Imported> {
     let read = import(file, format, model)?;
     let warnings = read.warnings.iter().map(ToString::to_string);
@@ -67,7 +68,7 @@ pub(super) fn read(file: &Path, format: Option<Format>, model: Option<Model>) ->
     Ok(read)
 }
 
-/// Reads a history, in `format` or whatever it looks like, also one that gzip has compressed.
+/// Reads a history in `format` or the detected format. It may be compressed with gzip.
 ///
 /// # Errors
 /// As [`read`].
@@ -131,7 +132,8 @@ fn read_from(
     read.map_err(|error| failed(&error))
 }
 
-/// That a folder has no history, and which folders in it do, such as those of single keys in Jepsen's `independent`.
+/// The error for a directory without a history. It mentions subdirectories that have one, such as the per-key
+/// ones in Jepsen's `independent`.
 fn no_history(folder: &Path) -> Failure {
     let inner = fs::read_dir(folder).into_iter().flatten().flatten();
     let inner = inner.filter(|entry| in_folder(&entry.path()).is_some()).count();

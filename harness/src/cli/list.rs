@@ -1,4 +1,4 @@
-//! `list`: what can be chosen by name.
+//! `list`: the systems, workloads, faults and other items that can be selected by name.
 
 use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
@@ -49,13 +49,13 @@ impl What {
     }
 }
 
-/// A list: its columns, and a cell of each row for each.
+/// The columns of a list, and its rows with one cell per column.
 struct Listing {
     columns: &'static [&'static str],
     rows: Vec<Vec<String>>,
 }
 
-/// Prints the list that was asked for, or what there is to be listed.
+/// Prints the requested list, or an overview of the lists.
 pub(super) fn list(args: &ListArgs) {
     output::print(&match (args.what, args.json) {
         (Some(what), true) => what.listing().json(),
@@ -211,7 +211,7 @@ fn workloads() -> Listing {
     }
 }
 
-/// What clients ask for, and of how many keys, where nothing else is said.
+/// The default mix of operations, and the default number of keys.
 fn default_mix(workload: &Workload) -> String {
     let mix = (workload.mix)();
     let Some(ops) = workload.ops else {
@@ -299,14 +299,14 @@ fn mutants() -> Listing {
     }
 }
 
-/// Where a planted bug shows: the command with the workload and the faults that it needs.
+/// The command that detects a mutant, with the workload and the faults that it needs.
 fn seen_by(mutant: &MutantInfo) -> String {
     let command = match mutant.venue {
         Venue::Processes => "run",
         Venue::Simulator => "simulate",
     };
     let nemesis = (mutant.nemesis != "none").then(|| format!("--nemesis={}", mutant.nemesis));
-    // The others only let it show sooner.
+    // The other options only speed up the detection.
     let is_needed = |arg: &&&str| arg.starts_with("--workload=") || arg.starts_with("--consistency=");
     let needed = mutant.args.iter().filter(is_needed).map(|arg| (*arg).to_owned());
     let words: Vec<String> = [command.to_owned()]

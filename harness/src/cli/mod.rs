@@ -291,7 +291,7 @@ pub(crate) fn main() -> ExitCode {
                 output::note_styled(error.render().ansi().to_string().trim_end());
                 return Exit::Usage.into();
             }
-            // A closed stdout leaves nobody to tell.
+            // If stdout is closed, the error cannot be reported.
             let _ = error.print();
             return Exit::Pass.into();
         }
@@ -411,7 +411,7 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
     run::run(&test, args.json, args.junit.as_deref())
 }
 
-/// The manual pages of the program and of each of its commands, one after the other.
+/// Prints the man pages of the program and of each of its commands.
 fn manual() -> Result<Exit> {
     let mut program = Cli::command();
     program.build();

@@ -1,4 +1,4 @@
-//! `report`: the page of what is stored, drawn again, and the plots of a run.
+//! `report`: renders the report of stored results again, and the plots of a run.
 
 use std::fs;
 use std::io::Read as _;
@@ -26,7 +26,7 @@ pub(super) struct ReportArgs {
     bug: bool,
 }
 
-/// Draws `report.html` and the plots from what the run's folder holds. Judges nothing anew.
+/// Renders `report.html` and the plots from the run's directory. It does not repeat the checks.
 pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
     if args.bug {
         let run = RunFolder::open(&args.run)?;
@@ -63,7 +63,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
     Ok(Exit::Pass)
 }
 
-/// Whether this is a file that SQLite wrote. What is in it shows when it is opened.
+/// Whether the file is a SQLite database. Its content is validated when it is opened.
 fn is_nights(path: &Path) -> bool {
     const MAGIC: &[u8] = b"SQLite format 3\0";
     let mut start = Vec::new();

@@ -1,4 +1,4 @@
-//! `serve`: the store in a browser.
+//! `serve`: a web server for the store.
 
 use std::path::PathBuf;
 
@@ -26,7 +26,7 @@ pub(super) struct ServeArgs {
     port: u16,
 }
 
-/// Shows the store until Ctrl-C.
+/// Serves the store until Ctrl-C.
 pub(super) fn serve(args: &ServeArgs) -> Result<Exit> {
     serve::serve(args.store.clone(), args.port)
 }

@@ -1,4 +1,4 @@
-//! `unpack`: the manual, the examples and the schedules, which are part of the program wherever it was installed.
+//! `unpack`: writes the manual, the examples and the schedules, which are embedded in the program.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::Write as _;
@@ -23,7 +23,7 @@ pub(super) struct UnpackArgs {
 /// Writes the manual into the directory.
 ///
 /// # Errors
-/// [`Failure::Usage`] if there is such a folder or file, [`Failure::Host`] if it cannot be written.
+/// [`Failure::Usage`] if the path already exists, and [`Failure::Host`] if it cannot be written.
 pub(super) fn unpack(args: &UnpackArgs) -> Result<Exit> {
     let folder = &args.folder;
     if folder.symlink_metadata().is_ok() {

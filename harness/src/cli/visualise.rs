@@ -1,4 +1,4 @@
-//! `check --html`: the page of a checked history.
+//! `check --html`: renders a checked history as an HTML page.
 
 use std::fs;
 use std::path::Path;
@@ -23,10 +23,10 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
 
-/// How long linearizations are searched for, at most: the verdict does not depend on them.
+/// The time limit of the search for linearizations. The verdict does not depend on them.
 const ORDERS_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// That a page is asked for of one file only, and takes the place of no other file of this check.
+/// Checks that the page is requested for a single file, and would not overwrite another file of this check.
 pub(super) fn admits(args: &CheckArgs) -> Result<()> {
     let is_taken = |page: &Path| {
         let histories = args
@@ -113,8 +113,8 @@ pub(super) fn write(
     Ok(())
 }
 
-/// The orders of what the verdict is about: the whole, or its part of one read mode. `None` where the search does not take what
-/// was judged without it.
+/// The linearizations of what the verdict is about: the entire history, or the part for one read mode.
+/// Returns `None` if the search does not support a history that was checked by other means.
 fn found_orders(
     read: &Imported,
     model: BuiltIn,
@@ -164,11 +164,11 @@ fn part(history: &History, mode: Option<&str>) -> History {
     history.filter(|op| op.action != Action::Read || is_of_mode(op))
 }
 
-/// The orders under the names of their objects, which their ops get.
+/// Labels the linearizations and their operations with the names of their objects.
 fn named(found: ObjectOrders, ops: &mut [CheckedOp]) -> CheckedOrders {
     let is_nameless = found.ops.iter().all(|op| ops[*op as usize].object.is_empty());
     let object = match found.object {
-        // A register without a key is called 0 only because it must be called something.
+        // Key 0 is only a placeholder for a register without a key.
         Some(name) if is_nameless && name == "0" => String::new(),
         Some(name) => name,
         None => String::new(),

@@ -1,4 +1,4 @@
-//! Witnesses of isolation levels: their file, and what it shows of a history.
+//! Witnesses of isolation levels: their file format, and their verification against a history.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -10,12 +10,12 @@ use super::witness::About;
 use crate::check::{JudgeOptions, isolation};
 use crate::output;
 
-/// What the field `splitbrain` says.
+/// The value of the field `splitbrain`.
 const MAGIC: &str = "isolation-witness";
 /// The version of the format.
 const VERSION: u32 = 1;
 
-/// A proof, and what it is about: `docs/reference/witnesses.md` describes the fields.
+/// A proof and its subject. `docs/reference/witnesses.md` describes the fields.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct LevelWitness {
@@ -44,12 +44,13 @@ impl LevelWitness {
         }
     }
 
-    /// As JSON, on one line.
+    /// Serializes it as one line of JSON.
     pub(super) fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a witness is plain data") + "\n"
     }
 
-    /// Reads it, with its level; `None` if the text does not say that it is one.
+    /// Parses a witness, and returns it with its level. Returns `None` if the text does not declare itself as
+    /// one.
     pub(super) fn from_json(text: &str) -> Result<Option<(Self, Level)>, String> {
         #[derive(Deserialize)]
         struct Head {
@@ -82,7 +83,7 @@ impl LevelWitness {
         }
     }
 
-    /// The verdict that it shows with its reason, or why it shows nothing.
+    /// Verifies the witness. Returns the verdict that it proves with the reason, or why it proves nothing.
     pub(super) fn hold_against(
         &self,
         read: &Imported,

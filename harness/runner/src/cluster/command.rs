@@ -1,4 +1,4 @@
-//! Running a user's command to its end, within a time limit.
+//! Runs a user's command to completion, with a timeout.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -74,7 +74,7 @@ impl Logged<'_> {
     }
 }
 
-/// The words of a command as a shell takes them. Secrets are masked first, because quoting would change them.
+/// A command, quoted for a shell. Secrets are masked first, because quoting would change them.
 pub(crate) fn shown(words: &[String]) -> String {
     Vec::from_iter(words.iter().map(|word| quoted(&redact(word)))).join(" ")
 }

@@ -1,6 +1,6 @@
-//! Whether a cluster comes together again, once everything is healed: one node leads, and all others follow it and have what it
-//! had committed. A node that never finds back is hidden from clients that stay with another. Where a system has no leader, all its
-//! nodes need only answer.
+//! Checks that a cluster converges after all faults are healed: one node is the leader, and all others follow
+//! it and have applied its committed writes. Clients of other nodes would not notice a node that never
+//! rejoins. In a leaderless system, every node only has to respond.
 
 use std::time::{Duration, Instant};
 
@@ -11,13 +11,13 @@ use super::view::{NodeView, View};
 
 const POLL: Duration = Duration::from_millis(20);
 
-/// How long nodes may take to have applied the same, once nobody asks anything any more.
+/// How long the nodes may take to reach the same applied version after the load has stopped.
 const REST_PATIENCE: Duration = Duration::from_secs(2);
 const REST_POLL: Duration = Duration::from_millis(20);
 
 impl View {
-    /// Waits until the first `members` nodes have applied the same, as they will where nobody writes. Returns what, or
-    /// `None` if they do not in time.
+    /// Waits until the first `members` nodes have applied the same version, as they will without writes.
+    /// Returns that version, or `None` on a timeout.
     pub(crate) async fn rest(&self, members: usize) -> Option<Version> {
         let began = Instant::now();
         loop {
@@ -29,7 +29,7 @@ impl View {
         }
     }
 
-    /// What each of the nodes said since then to have applied, if all said the same.
+    /// The applied version, if all of these nodes have reported the same one after `since`.
     fn applied_by_all(&self, members: usize, since: Instant) -> Option<Version> {
         let nodes = self.nodes();
         let mut said = nodes.iter().take(members).map(|view| {
@@ -40,9 +40,9 @@ impl View {
         said.all(|applied| applied == Some(first)).then_some(first)
     }
 
-    /// Waits until the first `members` nodes have come together. Returns what keeps them apart if they do not in time, a
-    /// sentence each. `target` is what they are to have: who waits again hands over the same one, or nodes that clients keep
-    /// busy would have to catch up with ever more.
+    /// Waits until the first `members` nodes have converged. On a timeout, returns one sentence for each
+    /// remaining problem. `target` is the version that they must reach. A caller that waits again must pass
+    /// the same one, because under load the leader's committed version keeps advancing.
     pub(crate) async fn converge(
         &self,
         members: usize,
@@ -90,11 +90,11 @@ impl View {
     }
 }
 
-/// The term of a leader, and what it had committed when it was first seen to lead.
+/// The term of a leader, and its committed version when it was first observed as the leader.
 pub(crate) type Target = (u64, Version);
 
-/// What keeps the nodes apart, by what they have said since `began`. `target` is that of the last leader to be seen: what comes
-/// later, as the end of sessions does, need not be everywhere at once.
+/// Why the nodes have not converged, according to their statuses since `began`. `target` belongs to the
+/// latest leader. Later commits, such as session expirations, need not have reached every node.
 fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec<String> {
     let said = |view: &NodeView| view.said.filter(|(_, at)| *at >= began).map(|(status, _)| status);
     let leads = |view: &&NodeView| said(view).is_some_and(|status| status.role == Role::Leader);
@@ -131,7 +131,8 @@ fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec
         .collect()
 }
 
-/// The nodes that have not answered since `began`, a sentence each: all that keeps those apart that have no leader.
+/// One sentence for each node that has not responded since `began`. A leaderless system has no other
+/// convergence condition.
 fn silent(nodes: &[NodeView], began: Instant) -> Vec<String> {
     let answered = |view: &NodeView| view.said.is_some_and(|(_, at)| at >= began);
     let silent = nodes.iter().filter(|view| !view.is_optional && !answered(view));
@@ -149,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// Notes what the nodes say of themselves: a role, a term, and what they have applied.
+    /// Records the role, the term and the applied version of each node.
     fn note(view: &View, said: &[Option<(Role, u64, u64)>]) {
         for (index, said) in said.iter().enumerate() {
             let status = said.map(|(role, term, applied)| NodeStatus {
@@ -173,7 +174,7 @@ mod tests {
         View::new(&names, true)
     }
 
-    /// What keeps nodes apart that say this.
+    /// The convergence problems of nodes with these statuses.
     fn problems(said: &[Option<(Role, u64, u64)>]) -> Vec<String> {
         let (view, began) = (view(said.len()), Instant::now());
         note(&view, said);
@@ -233,7 +234,7 @@ mod tests {
             apart(&view.nodes(), began, &mut target),
             ["n1 lacked committed writes"]
         );
-        // What it commits later need not be everywhere.
+        // Its later commits need not have reached every node.
         note(
             &view,
             &[Some((Role::Follower, 3, 9)), Some((Role::Leader, 3, 12))],
@@ -255,7 +256,7 @@ mod tests {
     async fn who_waits_again_waits_for_the_same_writes() {
         let view = view(2);
         let apart = async |mut target, within| {
-            // Clients go on, so that the follower always lacks some.
+            // The load continues, so the follower always lags.
             let (leader, follower) = (Some((Role::Leader, 3, 1300)), Some((Role::Follower, 3, 900)));
             let said = async {
                 loop {

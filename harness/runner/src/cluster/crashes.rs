@@ -46,8 +46,8 @@ pub(crate) struct Symptoms {
 }
 
 impl Symptoms {
-    /// Those of every node, while the nodes still run. Scripts run helpers that fail as a matter of course, so the failure of a
-    /// program counts only if it did not also fail at a node that responds.
+    /// Collects the symptoms of every node, while the nodes still run. Scripts run helpers that routinely
+    /// fail, so the failure of a program counts only if it did not also fail at a node that responds.
     pub(crate) fn of(cluster: &Cluster, view: &View) -> Vec<Self> {
         let of = |node| {
             let (exited, last_lines) = cluster.processes().symptoms(node);
@@ -81,13 +81,13 @@ impl Symptoms {
         all
     }
 
-    /// The exits of other processes than the node's first, in a sentence.
+    /// A sentence on the exits of processes other than the node's first.
     pub(crate) fn exit(&self) -> Option<String> {
         let exits: Vec<String> = self.exited.iter().map(ToString::to_string).collect();
         (!exits.is_empty()).then(|| format!("{}: {}", self.node, exits.join(", ")))
     }
 
-    /// The node as one that crashed, if its server exited and was not replaced.
+    /// The crash of the node, if its server exited and was not replaced.
     pub(crate) fn as_crash(&self) -> Option<Crash> {
         let server = self.exited.iter().find(|exited| exited.was_server)?;
         let ended = EndedNode {
@@ -97,7 +97,7 @@ impl Symptoms {
         Some((ended, server.status))
     }
 
-    /// The node as one that did not start.
+    /// Describes the node's failure to start.
     pub(crate) fn as_unready(&self) -> EndedNode {
         EndedNode {
             node: self.node.clone(),
@@ -109,7 +109,8 @@ impl Symptoms {
     }
 }
 
-/// All of it in one sentence, with the panic or the last line of each; those that ended alike are told together.
+/// Summarizes the crashes in one sentence, with the panic or the last log line of each. Nodes that crashed in
+/// the same way are grouped.
 pub(crate) fn in_short(ended: &[EndedNode]) -> String {
     let mut told: Vec<(String, Vec<&str>)> = Vec::new();
     for node in ended {

@@ -1,5 +1,5 @@
-//! Whether the machine let the nodes work: a cluster that does not come together on one that is too busy, or whose disk is,
-//! has not shown that it never would.
+//! Detects an overloaded host. If a cluster fails to converge while the CPUs or the disk are overloaded, that
+//! does not show that it would never converge.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,25 +13,25 @@ use splitbrain_nemesis::process::{NodeState, Nodes};
 /// The host is overloaded if the harness waits for a CPU for more than this share of the time.
 pub(crate) const CPU_WAIT_MAX: f64 = 0.5;
 
-/// The greatest share of its time, in percent, that a node's threads may have waited for a processor.
+/// The largest share of the time, in percent, for which a node's threads may wait for a CPU.
 const WAITING_PERCENT_MAX: u128 = 10;
-/// How long a small file may take to be on disk: half of the least election timeout of the bundled systems.
+/// The longest acceptable sync of a small file: half of the shortest election timeout of the bundled systems.
 const SYNC_MAX: Duration = Duration::from_millis(100);
 
-/// Watches how much the machine has to do, from when it is made.
+/// Measures the load on the host from its creation on.
 pub(crate) struct Strain {
     began: Instant,
-    /// How long the threads of each node's process had waited for a processor by then.
+    /// How long the threads of each node's process had waited for a CPU at `began`.
     waited: BTreeMap<u32, Duration>,
     probe: PathBuf,
     slowest_sync: Duration,
 }
 
 impl Strain {
-    /// Begins to watch the processes of `nodes`, and the disk that `folder` is on.
+    /// Starts measuring the processes of `nodes`, and the disk that holds `directory`.
     ///
     /// # Errors
-    /// If the kernel does not say how long a process has waited.
+    /// If the kernel does not report how long a process has waited.
     pub(crate) fn begin(nodes: &dyn Nodes, folder: &Path) -> io::Result<Self> {
         let waited = running(nodes).into_iter().map(|(_, pid)| Ok((pid, waited(pid)?)));
         Ok(Self {
@@ -42,16 +42,16 @@ impl Strain {
         })
     }
 
-    /// Looks how long the disk takes just now. To be called some times a second.
+    /// Measures the current sync latency of the disk. Call it several times per second.
     ///
     /// # Errors
-    /// If nothing can be written.
+    /// If the probe file cannot be written.
     pub(crate) fn probe_disk(&mut self) -> io::Result<()> {
         self.slowest_sync = self.slowest_sync.max(time_sync(&self.probe)?);
         Ok(())
     }
 
-    /// What kept the nodes from working, in a sentence; `None` if nothing did.
+    /// A sentence on why the host may have delayed the nodes, or `None` if it did not.
     pub(crate) fn excuse(&self, nodes: &dyn Nodes) -> Option<String> {
         if self.slowest_sync > SYNC_MAX {
             return Some(format!(
@@ -116,8 +116,8 @@ fn running(nodes: &dyn Nodes) -> Vec<(String, u32)> {
     running.collect()
 }
 
-/// How long all threads of a process together were ready to run, and did not: the second number of `schedstat`. A kernel that
-/// keeps no such account writes zeros.
+/// The total time for which the threads of a process were runnable but not running: the second field of
+/// `schedstat`. A kernel without scheduler statistics reports zeros.
 fn waited(pid: u32) -> io::Result<Duration> {
     let (mut ran_ns, mut waited_ns) = (0, 0);
     let tasks = Process::new(pid.cast_signed()).and_then(|process| process.tasks());
@@ -142,7 +142,7 @@ mod tests {
 
     use super::*;
 
-    /// More threads than processors want to run: some of them wait.
+    /// With more runnable threads than CPUs, some must wait.
     #[test]
     #[ignore = "needs scheduler statistics in /proc; run make test-systems"]
     fn threads_that_crowd_each_other_out_are_seen_to_wait() {

@@ -1,4 +1,5 @@
-//! What a supervised node has to itself, as on a machine of its own: its host name, System V IPC objects and `/tmp`.
+//! The resources that are private to a supervised node, as on a separate machine: its host name, System V IPC
+//! objects and `/tmp`.
 
 use std::fs::{self, OpenOptions};
 use std::io;

@@ -1,4 +1,4 @@
-//! When the moments come that faults wait for, by what the nodes say of themselves.
+//! Detects the triggers that faults wait for, from the statuses of the nodes.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
@@ -10,9 +10,9 @@ use splitbrain_nemesis::schedule::{Moment, Moments};
 
 use super::view::{LAG_MIN, View};
 
-/// For how long what a node said of itself is taken for true.
+/// How long a node's status counts as current.
 const FRESH: Duration = Duration::from_millis(25);
-/// For how long a node counts as one that has just caught up.
+/// How long a node counts as having just caught up.
 const JUST_NOW: Duration = Duration::from_millis(300);
 
 impl Moments for View {
@@ -28,7 +28,7 @@ impl Moments for View {
             return (*at >= since).then(|| format!("{name} had just become leader{in_term}"));
         }
         if moment == Moment::AfterSynchronization {
-            // It may have come while the fault before was seen to be healed.
+            // The node may have caught up while the healing of the previous fault was being confirmed.
             let nodes = self.nodes();
             let just = nodes
                 .iter()
@@ -84,7 +84,7 @@ impl Moments for View {
     }
 }
 
-/// What a node said a moment ago.
+/// A recent status of a node.
 struct Said {
     name: String,
     status: NodeStatus,
@@ -92,7 +92,7 @@ struct Said {
 }
 
 impl View {
-    /// What nodes have said since then, where that is not long ago.
+    /// The statuses that were received after `since` and are still current.
     fn fresh(&self, since: Instant) -> Vec<Said> {
         let nodes = self.nodes();
         let said = nodes.iter().filter_map(|view| {

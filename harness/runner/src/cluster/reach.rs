@@ -14,7 +14,8 @@ use crate::failure::{Result, host};
 /// The state of a cluster at the end of the load.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reach {
-    /// The nodes that are subject to faults and whose programs exited for good, each with the time on the history's clock.
+    /// The nodes that are subject to faults and whose programs exited permanently, each with the time on the
+    /// history's clock.
     pub(crate) exits_ns: Vec<(Node, u64)>,
     /// The nodes that no client used.
     pub(crate) without_clients: Vec<Node>,

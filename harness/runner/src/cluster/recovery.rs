@@ -1,5 +1,5 @@
-//! Whether a healed cluster works again. One that takes too long makes the verdict `unknown`. One that does not recover at all,
-//! although the machine lets its nodes work, violates the recovery claim.
+//! Checks that a cluster recovers after all faults are healed. A slow recovery makes the verdict `unknown`. A
+//! cluster that never recovers, although the host is not overloaded, violates the recovery claim.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -24,10 +24,10 @@ const NEVER_FOREIGN: Duration = Duration::from_secs(120);
 const LOADS_MAX: u32 = 5;
 /// A system of unknown speed gets at least the load's duration to recover, up to this.
 const UNKNOWN_SPEED: Duration = Duration::from_secs(30);
-/// How often the host's disk is probed meanwhile.
+/// The interval between probes of the host's disk during the wait.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// What became of a cluster once all faults were healed.
+/// The outcome of the recovery after all faults were healed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Recovery {
     /// Why it did not recover in time, a sentence each.
@@ -40,16 +40,16 @@ pub(crate) struct Recovery {
     pub(crate) is_misconfigured: bool,
 }
 
-/// How long a cluster is awaited.
+/// How long to wait for a cluster to recover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// Until it should have recovered.
+    /// The time within which it should recover.
     pub(crate) timeout: Duration,
-    /// In total, if it is certainly not recovered at the timeout.
+    /// The total wait, if it has certainly not recovered at the timeout.
     total: Duration,
-    /// After which it counts as never recovering; none if it is kept down on purpose.
+    /// The time after which it counts as never recovering, or `None` if it is kept down on purpose.
     pub(crate) recovery_time: Option<Duration>,
-    /// Whether it may pass after the timeout. Only of a bundled system is it known how long it should take.
+    /// Whether it may pass after the timeout. The expected recovery time is known only for bundled systems.
     may_be_late: bool,
 }
 
@@ -150,7 +150,7 @@ pub(crate) async fn recover(
         if apart.is_empty() {
             return undecided(None);
         }
-        // The disk may block the probe for some time, during which the clients must go on.
+        // The disk may block the probe for some time, which must not block the clients.
         let probed = spawn_blocking(move || strain.probe_disk().map(|()| strain)).await;
         strain = match probed.map_err(io::Error::other).and_then(|probed| probed) {
             Ok(strain) => strain,

@@ -1,8 +1,10 @@
-//! Whether nodes that have applied the same hold the same. Clients hardly see it where they do not: they read what is still
-//! being written, and what differed is overwritten before they come to it.
+//! Checks that replicas with the same applied version hold the same data. Clients rarely observe divergence,
+//! because they read keys that are still being written, so a divergent value is overwritten before it is
+//! read.
 //!
-//! A node tells beside its status a digest of all that it has applied. Those of one version are compared, whenever and by
-//! whom they were told. Where a system tells none, every key is read at every node in the end (`load/final_reads.rs`).
+//! A node's status includes a digest of its applied state. All digests of the same version are compared,
+//! regardless of the node and the time. If a system reports no digests, the final reads fetch every key from
+//! every node (`load/final_reads.rs`).
 
 use std::collections::BTreeMap;
 
@@ -10,21 +12,22 @@ use splitbrain_checker::history::{Key, Value};
 use splitbrain_consensus::Version;
 use splitbrain_service::wire::Digest;
 
-/// Of how many versions digests are kept, the latest. Nodes that are further apart will meet again.
+/// How many of the latest versions keep their digests. A node that lags further is compared once it catches
+/// up.
 const VERSIONS_MAX: usize = 100_000;
-/// The digests that nodes told.
+/// The digests that the nodes have reported.
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
-    /// By version, who told one first.
+    /// The first digest of each version, and the node that reported it.
     told: BTreeMap<Version, (String, Digest)>,
-    /// How often a node told one that another had told of the same version.
+    /// How many digests were compared with that of another node.
     pub(super) compared: u64,
-    /// The first two that differed, in a sentence.
+    /// A sentence that describes the first mismatch.
     pub(super) difference: Option<String>,
 }
 
 impl Digests {
-    /// Takes a digest of all that `node` has applied up to `version` into account.
+    /// Records the digest of the state of `node` at `version`.
     pub(super) fn note(&mut self, node: &str, version: Version, digest: Digest) {
         let (first, known) = self
             .told
@@ -49,16 +52,16 @@ impl Digests {
     }
 }
 
-/// What comparing the nodes came to.
+/// The result of comparing the replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Comparison {
-    /// How often what two nodes held was compared.
+    /// The number of comparisons between two nodes.
     pub(crate) compared: u64,
-    /// How they differed, in a sentence, if they did.
+    /// A sentence that describes the divergence, if there is one.
     pub(crate) difference: Option<String>,
 }
 
-/// A register as a node showed it in the end.
+/// The final read of a register at one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LastRead {
     pub(crate) node: String,
@@ -74,20 +77,21 @@ impl LastRead {
     }
 }
 
-/// What all nodes showed in the end.
+/// The final reads of all nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct LastReads {
     pub(crate) reads: Vec<LastRead>,
-    /// What all had applied before and after these reads, if it is known to be the same.
+    /// The applied version of all nodes, if it is known to have been the same before and after these reads.
     pub(crate) at_rest: Option<Version>,
 }
 
 impl LastReads {
-    /// Compares what nodes showed of each key. Where all had applied the same, any difference counts; else one node may just lag
-    /// behind, and only two values of one version do, unless they `may_share` it.
+    /// Compares the reads of each key. If all nodes had applied the same version, any difference counts.
+    /// Otherwise a node may be lagging, so only two values with the same version count, unless `may_share`
+    /// allows them.
     pub(crate) fn compare(&self, may_share: impl Fn(Key, [Option<Value>; 2]) -> bool) -> Comparison {
         let reads = &self.reads;
-        // Nodes that show more than they say to have applied count something else there, or nothing.
+        // If a read is newer than the applied version, the status uses another counter, or none.
         let at_rest = self
             .at_rest
             .filter(|applied| reads.iter().all(|read| read.version <= applied.0));

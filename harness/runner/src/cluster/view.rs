@@ -1,4 +1,4 @@
-//! Watching the nodes: who leads, in which term, who is down.
+//! Tracks the state of the nodes: their roles, their terms, and which are down.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,33 +23,35 @@ use super::supervisor;
 use crate::history::Clock;
 use crate::history::NemesisLog;
 
-/// How often each node is asked where it stands.
+/// The interval between status requests to a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The same for the servers of a system file, for which a new connection may cost a process.
 const POLL_INTERVAL_SUPERVISED: Duration = Duration::from_millis(250);
-/// The same while the cluster starts, when every millisecond counts.
+/// The same while the cluster starts, so that polling does not delay the run.
 const POLL_INTERVAL_AT_START: Duration = Duration::from_millis(10);
-/// The same while a fault waits for its moment.
+/// The same while a fault waits for its trigger.
 const POLL_INTERVAL_CLOSELY: Duration = Duration::from_millis(5);
 
-/// A node counts as blocked once a transaction has been in doubt there for so many milliseconds: far longer than a commit takes.
+/// A node counts as blocked once a transaction has been in doubt for this many milliseconds, which is far
+/// longer than a commit takes.
 const BLOCKED_MS: u64 = 100;
 
-/// By how many versions a node must lag behind its leader's commits to count as one that catches up.
+/// By how many versions a node must lag behind the leader's committed version to count as catching up.
 pub(crate) const LAG_MIN: u64 = 100;
 
-/// What is known of the nodes.
+/// The observed state of the nodes.
 #[derive(Debug)]
 pub(crate) struct View {
     nodes: Mutex<Vec<NodeView>>,
-    /// Whether the system has a leader. Without one, all that a node can say is that it is there.
+    /// Whether the system has a leader. Without one, a status shows only that the node responds.
     pub(crate) has_leader: bool,
     leader_seen: Notify,
-    /// The last change of leader: when it was seen, who, and in which term.
+    /// The last leader change: when it was observed, the new leader, and its term.
     pub(crate) elected: Mutex<Option<(Instant, String, u64)>>,
-    /// Whether no node answered just before the first fault struck; without any fault, in the end.
+    /// Whether no node responded just before the first fault was injected, or at the end of a run without
+    /// faults.
     pub(crate) fell_silent: AtomicBool,
-    /// Whether somebody waits for a moment, and that it has just begun to.
+    /// Whether a fault is waiting for its trigger. `hurry` wakes the pollers when that wait begins.
     pub(crate) closely: AtomicBool,
     pub(crate) hurry: Notify,
     digests: Mutex<Digests>,
@@ -57,29 +59,29 @@ pub(crate) struct View {
     pub(crate) groups: Vec<GroupView>,
 }
 
-/// What is known of one node.
+/// The observed state of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeView {
     pub(crate) name: String,
     standing: Standing,
     term: u64,
-    /// Its standing and term before its role became unknown. Returning to them is not an election.
+    /// Its state and term before its role became unknown. Returning to them is not an election.
     last_known: (Standing, u64),
-    /// Since when it is that.
+    /// When its state or term last changed.
     since: Instant,
-    /// When it was last asked, of those times when it then still was that; on the history's clock.
+    /// The time of the last poll that found its state unchanged, on the history's clock.
     still_ns: Option<u64>,
-    /// What it last said of itself, and when; nothing since it did not.
+    /// Its latest status and when that was received, or `None` if the last poll returned no status.
     pub(crate) said: Option<(NodeStatus, Instant)>,
-    /// Whether it had gained on its log between the last two times.
+    /// Whether its log grew between the last two polls.
     pub(crate) gains: bool,
-    /// Whether it lacks what a later leader has, or did not say where it stands.
+    /// Whether it has lagged behind the leader or missed a status request, and has not caught up since.
     is_behind: bool,
     /// Whether the cluster counts as converged without it.
     pub(crate) is_optional: bool,
-    /// When it was last seen to have caught up.
+    /// When it was last observed to catch up.
     pub(crate) caught_up: Option<Instant>,
-    /// The longest time for which a transaction in doubt kept its locks there, as it said in any of its lives.
+    /// The longest time for which an in-doubt transaction held its locks on this node, across restarts.
     in_doubt_ms: Option<u64>,
     /// Whether it runs no server, or one that has not joined the cluster. Neither clients nor status requests go there.
     is_outside: bool,
@@ -88,7 +90,7 @@ pub(crate) struct NodeView {
     is_removed: bool,
 }
 
-/// What the leader of the latest term said last.
+/// The latest status of the leader with the highest term.
 fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
     let said = nodes.iter().filter_map(|view| view.said);
     let leaders = said
@@ -98,7 +100,7 @@ fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
 }
 
 impl NodeView {
-    /// Takes note of whether it lacks much of what the leader has, or has just caught up.
+    /// Records whether the node lags behind the leader, or has just caught up.
     fn follow_up(&mut self, status: Option<&NodeStatus>, leader: Option<&NodeStatus>) {
         let (Some(status), Some(leader)) = (status, leader) else {
             self.is_behind |= status.is_none();
@@ -114,13 +116,13 @@ impl NodeView {
     }
 }
 
-/// What a node is, as far as the harness can tell.
+/// The state of a node, as the harness observes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     Unknown,
     Down,
     Paused,
-    /// It waits for the decision of a transaction, and keeps its locks.
+    /// It holds the locks of a transaction while it waits for the commit decision.
     Blocked,
     Role(Role),
 }
@@ -138,7 +140,7 @@ impl Standing {
 }
 
 impl View {
-    /// A view of nodes of which nothing is known yet.
+    /// A view in which the state of every node is unknown.
     #[must_use]
     pub(crate) fn new(names: &[String], has_leader: bool) -> Arc<Self> {
         Self::with_groups(names, has_leader, Vec::new())
@@ -198,7 +200,7 @@ impl View {
         self.nodes()[index].is_outside
     }
 
-    /// The nodes that lead, or believe that they do, in the order of their terms.
+    /// The nodes that consider themselves leaders, in the order of their terms.
     #[must_use]
     pub(crate) fn primaries(&self) -> Vec<Node> {
         let leads = |view: &NodeView| view.standing == Standing::Role(Role::Leader);
@@ -219,7 +221,7 @@ impl View {
         }
     }
 
-    /// The node that leads the latest term known, or believes so.
+    /// The node that considers itself the leader of the highest known term.
     #[must_use]
     pub(crate) fn latest_leader(&self) -> Option<Node> {
         self.primaries().last().copied()
@@ -237,7 +239,7 @@ impl View {
         leaders
     }
 
-    /// The names and terms of the nodes that lead, or believe that they do.
+    /// The names and terms of the nodes that consider themselves leaders.
     #[must_use]
     pub(crate) fn leaders(&self) -> Vec<(String, u64)> {
         let leads = |view: &&NodeView| view.standing == Standing::Role(Role::Leader);
@@ -263,12 +265,12 @@ impl View {
         view.said.is_none() && view.since.elapsed() >= duration
     }
 
-    /// Whether no node has answered when it was asked last.
+    /// Whether no node responded to its last status request.
     pub(crate) fn is_silent(&self) -> bool {
         self.nodes().iter().all(|view| view.said.is_none())
     }
 
-    /// Waits until some node leads; in a system without a leader, until all nodes have said that they are there.
+    /// Waits until there is a leader or, in a leaderless system, until all nodes have responded.
     pub(crate) async fn ready(&self) {
         if !self.has_leader {
             while self
@@ -289,7 +291,7 @@ impl View {
         }
     }
 
-    /// Takes a node's standing into account. Returns what changed, if anything did.
+    /// Records the state of a node. Returns its name, state and term if either of the last two changed.
     fn update(&self, index: usize, standing: Standing, term: Option<u64>) -> Option<(String, Standing, u64)> {
         let (changed, is_new) = {
             let view = &mut self.nodes()[index];
@@ -313,14 +315,14 @@ impl View {
         Some(changed)
     }
 
-    /// That a node was still the same when it was asked last, unless that was told already.
+    /// The event for the last poll that found the node unchanged, unless it was already taken.
     fn take_still(&self, index: usize) -> Option<NemesisEvent> {
         let view = &mut self.nodes()[index];
         let node = view.name.clone();
         view.still_ns.take().map(|time| NemesisEvent::Seen { time, node })
     }
 
-    /// The same of all nodes, at the end of a run.
+    /// The same for all nodes, at the end of a run.
     pub(crate) fn take_all_still(&self) -> Vec<NemesisEvent> {
         let count = self.nodes().len();
         let of_groups = self.groups.iter().flat_map(|group| group.view.take_all_still());
@@ -340,13 +342,13 @@ impl View {
             .unwrap_or_default()
     }
 
-    /// Takes into account that a node leads.
+    /// Records that a node is the leader.
     #[cfg(test)]
     pub(crate) fn lead(&self, index: usize, term: u64) {
         self.update(index, Standing::Role(Role::Leader), Some(term));
     }
 
-    /// Notes what a node says of itself.
+    /// Records the result of a status request.
     pub(crate) fn note(&self, index: usize, status: Option<NodeStatus>) {
         let mut nodes = self.nodes();
         let leader = latest_leader(&nodes);
@@ -363,7 +365,8 @@ impl View {
         view.said = status.map(|status| (status, Instant::now()));
     }
 
-    /// The longest time for which a transaction in doubt kept its locks, milliseconds, and where; in a system that has such.
+    /// The longest time in milliseconds for which an in-doubt transaction held its locks, and the node, if
+    /// the system reports that.
     pub(crate) fn longest_in_doubt(&self) -> Option<(u64, String)> {
         let nodes = self.nodes();
         let told = nodes.iter().filter_map(|view| Some((view.in_doubt_ms?, view)));
@@ -371,7 +374,7 @@ impl View {
         Some((ms, view.name.clone()))
     }
 
-    /// Waits until a node is to be looked at again.
+    /// Waits until the next poll is due.
     async fn pause(&self, is_supervised: bool) {
         let interval = if self.closely.load(Ordering::Relaxed) {
             POLL_INTERVAL_CLOSELY
@@ -394,14 +397,14 @@ impl View {
         self.digests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes note of a node's digest, if it tells one.
+    /// Records a node's digest, if its status has one.
     pub(crate) fn note_digest(&self, node: &str, status: &NodeStatus) {
         if let Some(digest) = status.digest {
             self.digests().note(node, status.applied, digest);
         }
     }
 
-    /// What the digests that were told so far say.
+    /// The result of comparing the digests received so far.
     pub(crate) fn compared(&self) -> Comparison {
         let digests = self.digests();
         Comparison {
@@ -469,7 +472,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
 
 type Found = (Standing, Option<u64>);
 
-/// Asks a node where it stands; in a system without a leader, whether it is there.
+/// Requests the status of a node. In a leaderless system, that only checks that it responds.
 pub(crate) async fn ask(
     driver: &dyn Driver,
     has_leader: bool,
@@ -482,7 +485,8 @@ pub(crate) async fn ask(
     }
 }
 
-/// The state of a node, which is `None` if it runs but reported no status, and that status. A removed node is not asked.
+/// The state of a node, which is `None` if it runs but reported no status, and that status. A removed node
+/// gets no status request.
 async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<NodeStatus>) {
     let (at, view, index) = (node.at, &node.view, node.index);
     let is_removed = view.nodes()[index].is_removed;
@@ -506,7 +510,7 @@ async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<N
         };
         return (Some((standing, Some(status.term))), Some(status));
     }
-    // A fault may hold the processes for some time, in which the clients must go on.
+    // A fault may hold the lock on the processes for some time, which must not block the clients.
     let state = spawn_blocking(move || cluster.processes().state(node_of(&at)));
     let found = match state.await {
         // A node without a driver never lags.

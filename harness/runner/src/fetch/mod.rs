@@ -34,10 +34,10 @@ pub fn cache() -> PathBuf {
     splitbrain_systems::cache()
 }
 
-/// Downloads the version that the system is named by, or its packages, unless they are cached or installed.
+/// Downloads the version in the system's name, or the system's packages, unless they are cached or installed.
 ///
 /// # Errors
-/// [`Failure::Host`] if it cannot be fetched, with what to do.
+/// [`Failure::Host`] if the download fails.
 pub fn provide(system: &dyn System) -> Result<()> {
     provide_with(system, None)
 }
@@ -53,7 +53,7 @@ pub(crate) fn provide_with(system: &dyn System, program: Option<&Path>) -> Resul
     }
 }
 
-/// Downloads the version that the system is named by, or the packages that its file lists.
+/// Downloads the version in the system's name, or the packages that its file lists.
 fn provide_selected(system: &dyn System) -> Result<()> {
     let Some(released) = system.properties().release else {
         return system.spec().map_or(Ok(()), packages::provide);
@@ -90,11 +90,11 @@ fn check_origin(name: &str, released: &Released) -> Result<()> {
     Ok(())
 }
 
-/// The version that is about to run, if its program says so. Asked in the sandbox as well, which hides some folders: the installed
-/// version must not be judged in the place of one that was fetched.
+/// The version that is about to run, if its program reports one. This is also checked in the sandbox, which
+/// hides some directories, so that the installed version is never tested in place of a downloaded one.
 ///
 /// # Errors
-/// [`Failure::Host`] if it is not the one that the system is named by.
+/// [`Failure::Host`] if it differs from the version in the system's name.
 pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
     checked_version(system, version_output(system, program).as_deref())
 }
@@ -123,7 +123,7 @@ pub(crate) fn checked_version(system: &dyn System, output: Option<&str>) -> Resu
     })
 }
 
-/// The version that a system's program says it is, if it does.
+/// The version that a system's program reports, if any.
 #[must_use]
 pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
     reported_version(system, version_output(system, program).as_deref())
@@ -146,19 +146,19 @@ pub(crate) fn reported_version(system: &dyn System, output: Option<&str>) -> Opt
     version_in(output)
 }
 
-/// The first version that a text names: numbers with dots between them.
+/// The first version number in a text: numbers separated by dots.
 fn version_in(text: &str) -> Option<String> {
     let is_version =
         |word: &&str| word.contains('.') && word.split('.').all(|part| part.parse::<u32>().is_ok());
-    // Java puts warnings before what was asked for: `[0.002s][warning]…`.
+    // Java prints warnings before the version: `[0.002s][warning]…`.
     let lines = text.lines().filter(|line| !line.starts_with('['));
     let words = lines.flat_map(|line| line.split(|c: char| !(c.is_ascii_digit() || c == '.')));
     let mut words = words.map(|word| word.trim_matches('.'));
     words.find(is_version).map(str::to_owned)
 }
 
-/// Fetches a version into a folder beside its own, which then takes its name: what is there is whole. Who wants the same meanwhile
-/// waits, and finds it there.
+/// Downloads a version into a temporary directory and renames that, so a cached version is always complete.
+/// Concurrent callers wait for the lock, and then find it in the cache.
 fn fetch(name: &str, released: &Released) -> Result<()> {
     let cache = released.folder.parent().unwrap_or(Path::new("."));
     let unwritable = |error: io::Error| Failure::Host {
@@ -171,7 +171,7 @@ fn fetch(name: &str, released: &Released) -> Result<()> {
     if released.is_there() {
         return Ok(());
     }
-    // What cannot be moved is made where it stays, and has its program last.
+    // A conda environment cannot be moved, so it is created in place, and its program is added last.
     let stays = matches!(released.release.source, Source::CondaWhole { .. });
     let part = match stays {
         true => released.folder.clone(),
@@ -187,13 +187,13 @@ fn fetch(name: &str, released: &Released) -> Result<()> {
             return Ok(());
         }
         if released.folder.exists() {
-            // Left by a version of this program that kept it elsewhere in there.
+            // Left by a version of Splitbrain that used another layout in this directory.
             fs::remove_dir_all(&released.folder).map_err(unwritable)?;
         }
         fs::rename(&part, &released.folder).map_err(unwritable)
     });
     if fetched.is_err() {
-        // What matters is why nothing was fetched.
+        // The download error is the one to report.
         let _ = fs::remove_dir_all(&part);
     }
     fetched?;
@@ -283,7 +283,7 @@ fn download_deb(name: &str, released: &Released, package: &str, archives: &Path)
     Ok(archive)
 }
 
-/// The other versions that there are.
+/// The other available versions.
 fn others(released: &Released) -> String {
     let releases = released.installed().properties().program.releases().iter();
     let others: Vec<&str> = releases

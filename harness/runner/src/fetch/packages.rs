@@ -15,7 +15,7 @@ use crate::output;
 /// Marks an environment as complete. It cannot be built elsewhere and renamed, because its programs contain its path.
 const COMPLETE: &str = ".complete";
 
-/// Installs the file's packages, unless they are cached. Whoever wants the same meanwhile waits.
+/// Installs the file's packages, unless they are cached. Concurrent callers wait.
 pub(super) fn provide(file: &SystemSpec) -> Result<()> {
     let (Some(Ok([conda, pip])), Some(prefix)) = (
         file.install.as_ref().map(|it| it.packages()),

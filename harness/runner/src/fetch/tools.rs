@@ -26,7 +26,7 @@ pub(super) fn only_file(name: &str, dir: &Path) -> Result<PathBuf> {
     }
 }
 
-/// Runs a tool, and passes on why it failed.
+/// Runs a tool. If it fails, the error quotes its output.
 pub(super) fn run(name: &str, command: &mut Command) -> Result<()> {
     let tool = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();

@@ -1,4 +1,4 @@
-//! What people see in the terminal: data on stdout, progress on stderr.
+//! Terminal output: data on stdout, progress on stderr.
 
 mod assertions;
 mod assessment;
@@ -34,16 +34,16 @@ use crate::exit::Exit;
 use crate::failure::MEND;
 use wrap::visible_width;
 
-/// The width that output is laid out for where the terminal does not tell its own.
+/// The width for a terminal that does not report its own.
 const WIDTH_DEFAULT: usize = 80;
-/// That of a pipe or a file, where a line is what `grep` finds: nothing is broken.
+/// The width for a pipe or a file. Lines are not wrapped there, so that `grep` finds them complete.
 const WIDTH_UNBROKEN: usize = u16::MAX as usize;
-/// Wider lines are hard to read, whatever the terminal.
+/// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;
 
-/// Writes a block of text to stdout, with control characters escaped, and without colours where nobody wants them.
-/// A reader that went away, as `head`
-/// does, is no failure; any other error ends the program, since its result would be lost without a word.
+/// Writes text to stdout, with control characters escaped, and without colors if they are disabled. A broken
+/// pipe, as after `head`, is ignored. Any other error ends the program, because its result would otherwise be
+/// lost silently.
 pub fn print(text: &str) {
     let text = escape::for_terminal(text);
     let mut out = anstream::stdout().lock();
@@ -56,15 +56,15 @@ pub fn print(text: &str) {
     }
 }
 
-/// A number of things: `1 run`, `3 runs`.
+/// A count with its noun: `1 run`, `3 runs`.
 #[must_use]
 pub fn plural(count: u64, one: &str) -> String {
     let s = if count == 1 { "" } else { "s" };
     format!("{count} {one}{s}")
 }
 
-/// Writes a note to stderr, broken to the width that the results have on stdout ([`width`]): in a pipe or a file as it is, so that `grep`
-/// finds a line whole.
+/// Writes a note to stderr, wrapped by the same rules as stdout ([`width`]). It is not wrapped in a pipe or a
+/// file, so that `grep` finds complete lines.
 pub fn note(text: &str) {
     note_styled(&escape::for_terminal(text));
 }
@@ -76,7 +76,7 @@ pub fn note_styled(text: &str) {
     let _ = writeln!(out, "{}", fitted(&redact(text), width));
 }
 
-/// The same, but only the first time: what is resolved again and again need be told once.
+/// Like [`note`], but prints each distinct text only once.
 pub fn note_once(text: &str) {
     static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let is_new = TOLD
@@ -88,7 +88,7 @@ pub fn note_once(text: &str) {
     }
 }
 
-/// A text whose lines are broken to `width` columns. A command to be copied stays whole.
+/// Wraps each line to `width` columns. A fix is not wrapped, so that its command can be copied.
 fn fitted(text: &str, width: usize) -> String {
     let fit = |line: &str| {
         let words = line.trim_start();
@@ -101,14 +101,15 @@ fn fitted(text: &str, width: usize) -> String {
     text.lines().map(fit).collect::<Vec<_>>().join("\n")
 }
 
-/// How many columns output may take: those of the terminal, else of `COLUMNS`, else 80; as many as there are in a pipe or a
-/// file.
+/// The width of stdout: that of the terminal, or else `COLUMNS`. Without either, it is 80 for a terminal, and
+/// unlimited for a pipe or a file.
 #[must_use]
 pub fn width() -> usize {
     width_of(&io::stdout())
 }
 
-/// The same, but no more than 80 in a pipe or a file: for what is read there by people, as scripts have JSON.
+/// Like [`width`], but 80 instead of unlimited. This is for output that only people read, because scripts can
+/// use JSON.
 #[must_use]
 pub fn width_to_read() -> usize {
     match width() {

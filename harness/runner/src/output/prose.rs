@@ -1,4 +1,4 @@
-//! A counterexample in words.
+//! Formats a counterexample as text.
 
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
@@ -9,7 +9,7 @@ use crate::workload::ops::{EVENTUAL, OWN_RULE};
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: u64 = 1_000;
 
-/// Why an op can be shown as less than was recorded, by a word of what it then counts as.
+/// Why an operation can be shown in a weaker form than was recorded, by the word that marks that form.
 const WEAKENED: [(&str, &str); 2] = [
     (
         "pending",
@@ -24,7 +24,7 @@ const WEAKENED: [(&str, &str); 2] = [
 /// The weakest model. Its name says nothing to a reader, so violations of it are described instead.
 const LEGAL: &str = "legal";
 
-/// That a claim is broken, in a word or two.
+/// A short label for the violation of a claim.
 #[must_use]
 pub fn broken(claim: &str) -> String {
     match claim {
@@ -35,7 +35,7 @@ pub fn broken(claim: &str) -> String {
     }
 }
 
-/// Claims that are no adjectives: what breaks one does not keep it.
+/// The claims whose names are nouns, and so do not fit "is not ...".
 const NOUNS: [&str; 7] = [
     "prefix",
     "session",
@@ -46,7 +46,7 @@ const NOUNS: [&str; 7] = [
     "monotonic-writes",
 ];
 
-/// What is said of somebody who breaks a claim.
+/// The phrase that says that its subject violates a claim.
 fn is_not(claim: &str) -> String {
     match NOUNS.contains(&claim) {
         true => format!("violates its claim ({claim})"),
@@ -54,7 +54,7 @@ fn is_not(claim: &str) -> String {
     }
 }
 
-/// That the reads of a mode break a claim.
+/// Says that the reads of a mode violate a claim.
 #[must_use]
 pub fn breaks(read_mode: &str, claim: &str) -> String {
     match claim {
@@ -62,20 +62,21 @@ pub fn breaks(read_mode: &str, claim: &str) -> String {
         splitbrain_reports::assertions::SATISFIED => format!("{read_mode} failed"),
         EVENTUAL => format!("{read_mode} is not eventually consistent"),
         LEGAL => format!("{read_mode} returned results that no order of the writes can produce"),
-        // Some read modes are called by what they claim.
+        // Some read modes are named after their claim.
         model if model == read_mode => format!("read mode {model} violates its claim"),
         model => format!("{read_mode} {}", is_not(model)),
     }
 }
 
-/// So many ops are told of a counterexample from which few can be left out: the last ones.
+/// How many operations of a long counterexample are shown, counted from its end.
 const OPS_SHOWN: usize = 24;
-/// The columns of a table of ops beside the ops themselves take about so much.
+/// The approximate width of the table's other columns.
 const OTHER_COLUMNS: usize = 36;
-/// An op is told in about so many lines at most.
+/// The approximate limit on the lines of one operation.
 const LINES_OF_OP: usize = 4;
 
-/// The ops of a counterexample, with times in milliseconds since the first of them, or the numbers of events.
+/// The operations of a counterexample, with times in milliseconds since the first of them, or with event
+/// numbers.
 #[must_use]
 pub fn counterexample(example: &Counterexample, width: usize) -> String {
     let zero = example.ops.iter().map(|op| op.start_ns).min().unwrap_or(0);
@@ -87,7 +88,7 @@ pub fn counterexample(example: &Counterexample, width: usize) -> String {
         .number(if example.untimed { "to event" } else { "to ms" });
     let times = example.ops.iter().flat_map(|op| [Some(op.start_ns), op.end_ns]);
     let mut offsets = times.flatten().map(|at| at.saturating_sub(zero));
-    // What is shorter than a microsecond must not look like nothing.
+    // A time below a microsecond must not be shown as zero.
     let digits = match offsets.any(|offset| (1..NS_PER_US).contains(&offset)) {
         true => 6,
         false => 3,
@@ -137,7 +138,7 @@ pub fn counterexample(example: &Counterexample, width: usize) -> String {
     text
 }
 
-/// A text of at most `room` characters: what is too long loses its middle.
+/// Shortens a text to at most `room` characters by removing its middle.
 fn without_middle(text: &str, room: usize) -> String {
     let count = text.chars().count();
     if count <= room {
@@ -151,8 +152,8 @@ fn without_middle(text: &str, room: usize) -> String {
     format!("{first}…{last}")
 }
 
-/// A text in lines of at most `room` columns. What is longer than an op can be told loses its middle, and so does what has a word that is
-/// wider.
+/// Wraps a text to `room` columns. Its middle is removed if it needs too many lines, or has a word that is
+/// wider than a line.
 fn in_lines(text: &str, room: usize) -> Vec<String> {
     let is_wide = |word: &str| word.chars().count() + 2 > room;
     let most = match text.split_whitespace().any(is_wide) {
@@ -166,7 +167,7 @@ fn in_lines(text: &str, room: usize) -> Vec<String> {
     }
 }
 
-/// The row of an op, and one for each further line of what it is.
+/// The table rows of an operation: one for each line of its description.
 fn rows(op: &CounterexampleOp, zero: u64, untimed: bool, digits: usize, room: usize) -> Vec<Vec<String>> {
     let ms = |at: u64| match untimed {
         true => at.to_string(),
@@ -250,7 +251,7 @@ the read began
             ["T1: read 5 -> [… 2 … 8], append 9 to 5,", "  read 17 -> [1 2 3]"]
         );
         assert_eq!(in_lines(text, 80), [text]);
-        // What cannot be broken is cut as ever.
+        // Text that cannot be wrapped is still truncated.
         assert_eq!(in_lines(&"x".repeat(50), 9), ["xxxx…xxxx"]);
         assert!(in_lines(&"word ".repeat(500), 44).len() <= LINES_OF_OP + 1);
     }

@@ -1,4 +1,5 @@
-//! Glyphs and colours of verdicts: apart for colour-blind readers, and never a colour without its glyph.
+//! The glyphs and colors of verdicts. Color-blind readers can distinguish the colors, and each is always
+//! shown with its glyph.
 
 use anstyle::{RgbColor, Style};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict, SystemError};
@@ -8,7 +9,7 @@ const UNKNOWN: RgbColor = RgbColor(0xF0, 0xC0, 0x00);
 const VIOLATION: RgbColor = RgbColor(0xB2, 0x18, 0x2B);
 const HARNESS_ERROR: RgbColor = RgbColor(0x77, 0x77, 0x77);
 
-/// The verdict of a run, or that there is none because the user's own system ended; with glyph and colour.
+/// The verdict of a run, with glyph and color, or a label saying that the user's system exited.
 #[must_use]
 pub fn results_badge(results: &RunResults) -> String {
     results
@@ -22,7 +23,7 @@ pub fn error_badge(error: SystemError) -> String {
     paint(HARNESS_ERROR, &format!("⊘ {}", error.label()))
 }
 
-/// The verdict of a run, with glyph and colour.
+/// The verdict of a run, with glyph and color.
 #[must_use]
 pub fn run_badge(verdict: RunVerdict) -> String {
     match verdict {
@@ -33,7 +34,7 @@ pub fn run_badge(verdict: RunVerdict) -> String {
     }
 }
 
-/// The verdict on a claim, with glyph and colour.
+/// The verdict on a claim, with glyph and color.
 #[must_use]
 pub fn claim_badge(verdict: ClaimVerdict) -> String {
     match verdict {
@@ -43,7 +44,7 @@ pub fn claim_badge(verdict: ClaimVerdict) -> String {
     }
 }
 
-/// The glyph alone, in its colour.
+/// Only the glyph, in its color.
 #[must_use]
 pub fn claim_glyph(verdict: ClaimVerdict) -> String {
     match verdict {

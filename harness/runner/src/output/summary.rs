@@ -1,4 +1,4 @@
-//! What a run says when it is over.
+//! The summary that is printed at the end of a run.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::plural;
 use super::wrap::{paragraph, wrap};
 use super::{Table, claim_glyph, counterexample, results_badge};
 
-/// The end of a run in the terminal: verdict, claims, faults, and where everything is.
+/// Summarizes a run for the terminal: its verdict, claims and faults, and the paths of its files.
 /// The latencies and other statistics are optional, because the report has them too.
 pub(crate) fn summarize(
     results: &RunResults,
@@ -42,7 +42,7 @@ pub(crate) fn summarize(
     parts.extend(super::cause::cause(cause, width));
     parts.extend(advice(results, width));
     parts.extend(last_words(&results.ended));
-    // Tables of nothing would only hide why there is nothing.
+    // Empty tables would only distract from the cause.
     if results.ops.total > 0 || results.verdict != RunVerdict::HarnessError {
         let has_staleness = has_statistics && results.has_staleness();
         let legend = match has_staleness {
@@ -96,10 +96,10 @@ fn advice(results: &RunResults, width: usize) -> Option<String> {
     (results.verdict <= RunVerdict::Unknown && !lines.is_empty()).then_some(lines)
 }
 
-/// So many of a node's last lines are shown; its log has all.
+/// How many of a node's last log lines are shown.
 const LAST_LINES: usize = 12;
 
-/// What nodes wrote last that ended by themselves, once where several wrote the same.
+/// The last log lines of the nodes that crashed. Identical output is shown once.
 fn last_words(ended: &[EndedNode]) -> Vec<String> {
     let mut told: Vec<&[String]> = Vec::new();
     let mut parts = Vec::new();
@@ -141,8 +141,8 @@ fn title(results: &RunResults) -> String {
 /// What the columns of the table mean.
 const LEGEND: &str = "stale/M: provably stale reads per million, excluding final reads; worst: the longest that a read was behind";
 
-/// The table of claims: what each read mode promises, whether it held, how stale it was, and what it cost. It fits
-/// 80 columns with the longest names that there are.
+/// The table of claims: each read mode's claim, verdict, staleness and latency. It fits 80 columns even with
+/// the longest names.
 fn claims(claims: &[Claim], has_staleness: bool, has_latencies: bool) -> Table {
     let mut table = Table::new()
         .text("read mode")
@@ -164,7 +164,7 @@ fn claims(claims: &[Claim], has_staleness: bool, has_latencies: bool) -> Table {
             row.push(format!("{:.0}", claim.staleness.stale_per_million));
             row.push(millis(claim.staleness.ms_behind_max));
         }
-        // What promises nothing of reads has none that took any time.
+        // A claim that is not about reads has no read latencies.
         let latency = |ms: f64| if ms > 0.0 { millis(ms) } else { "–".to_owned() };
         if has_latencies {
             row.extend([claim.read_latency_ms.p50, claim.read_latency_ms.p99].map(latency));
@@ -224,7 +224,7 @@ fn load(results: &RunResults, has_statistics: bool, width: usize) -> String {
     lines.iter().map(|line| wrap(line, width) + "\n").collect()
 }
 
-/// The faults that were injected, and how many of the whole schedule are shown to have taken effect.
+/// The faults that were injected, and how many of all scheduled faults were confirmed to take effect.
 fn faults(faults: &[FaultRecord], scheduled: usize) -> String {
     let proven = match faults.iter().filter(|fault| fault.took_effect()).count() {
         1 if scheduled == 1 => "verified".to_owned(),
@@ -437,7 +437,7 @@ report  store/x/report.html
 again   splitbrain run --seed 7
 ";
         assert_eq!(shown(&ended, 80), expected);
-        // A violation that was found before is the news.
+        // A violation that was found earlier takes precedence.
         ended.verdict = RunVerdict::Violation;
         assert!(shown(&ended, 80).starts_with("✗ violation"));
     }

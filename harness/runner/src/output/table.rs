@@ -1,17 +1,17 @@
-//! A table that turns into a list where the terminal is too narrow for it.
+//! A table that becomes a list if the terminal is too narrow.
 
 use super::escape::for_terminal;
 use super::wrap::{paragraph, visible_width, wrap};
 
-/// How wide the gap between two columns is.
+/// The width of the gap between two columns.
 const GAP: usize = 2;
 
-/// The least width to which the last column of text is squeezed.
+/// The minimum width to which the last text column is wrapped.
 const WRAPPED_MIN: usize = 24;
 
-/// Rows under a heading. Text columns stand left, number columns right. Where a terminal is too narrow, the text of the last
-/// column is broken into lines; where that does not do, optional columns go, the last of them before the others; and what
-/// still does not fit becomes a list.
+/// Rows under a heading. Text is left-aligned, and numbers are right-aligned. If the terminal is too narrow,
+/// the last column is wrapped. If that is not enough, optional columns are dropped, from the right. A table
+/// that still does not fit becomes a list.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     columns: Vec<Column>,
@@ -55,7 +55,7 @@ impl Table {
         self
     }
 
-    /// Lets the column added last be left out where there is no room for it.
+    /// Allows the most recently added column to be dropped if it does not fit.
     #[must_use]
     pub fn optional(mut self) -> Self {
         if let Some(column) = self.columns.last_mut() {
@@ -64,7 +64,7 @@ impl Table {
         self
     }
 
-    /// Where there is no room for all columns, those behind the second are told beneath it.
+    /// If not all columns fit, shows those after the second below it.
     #[must_use]
     pub fn folding(mut self) -> Self {
         self.folds = true;
@@ -74,7 +74,7 @@ impl Table {
     /// Adds a row.
     ///
     /// # Panics
-    /// If it has not one cell for each column.
+    /// If the number of cells differs from the number of columns.
     pub fn row(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.columns.len(), "a cell for each column");
         // Escaped here, so that the columns are measured as they will be shown.
@@ -95,7 +95,7 @@ impl Table {
         }
     }
 
-    /// All columns, if there is room for them, with the text of the last one broken into lines.
+    /// Renders all columns, with the last one wrapped, if they fit.
     fn side_by_side(&self, width: usize) -> Option<String> {
         let widths: Vec<usize> = (0..self.columns.len()).map(|at| self.column_width(at)).collect();
         let total = widths.iter().sum::<usize>() + GAP * widths.len().saturating_sub(1);
@@ -149,7 +149,7 @@ impl Table {
         narrower
     }
 
-    /// The table with the cells of the last column broken into lines, which become rows of their own.
+    /// The table with its last column wrapped. Each additional line becomes a row.
     fn with_last_wrapped(&self, room: usize) -> Self {
         let mut wrapped = Self {
             columns: self.columns.clone(),

@@ -1,8 +1,8 @@
-//! What is kept of stored runs.
+//! Compacts stored runs.
 //!
-//! A run that passed has said what it has to say: it shrinks to its configuration, its results, its schedule, what its
-//! nemesis did, and its history, compressed. From those `report` draws its page again. Every other run is evidence and stays
-//! whole, and so does one without results: it may be going on.
+//! A passing run is reduced to its configuration, results, schedule, nemesis log and compressed history, from
+//! which `report` can render its report again. Every other run is evidence and is kept in full. So is a run
+//! without results, which may still be in progress.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
@@ -21,10 +21,11 @@ use splitbrain_reports::results::RunVerdict;
 use super::RunFolder;
 use crate::failure::{Failure, Result};
 
-/// How deep runs are looked for: a campaign has them at `runs/ID/NAME/RUN`, and what `repro` adds lies two below.
+/// The maximum depth of the search for runs. A campaign stores them at `runs/ID/NAME/RUN`, and those of
+/// `repro` are two levels deeper.
 const DEPTH_MAX: usize = 8;
-/// What goes: what a run wrote of itself and nobody will look for in one that passed. Whatever else lies in its folder, such
-/// as what `repro` added, stays.
+/// The files that are removed from a passing run. Anything else in its directory stays, such as the runs that
+/// `repro` added.
 const REMOVED: &[&str] = &[
     "history.jsonl",
     "report.html",
@@ -35,20 +36,20 @@ const REMOVED: &[&str] = &[
     super::COMMANDS_LOG,
     "messages.json",
 ];
-/// The history of a run that was made smaller.
+/// The history file of a compacted run.
 pub const COMPRESSED: &str = "history.jsonl.gz";
-/// The unit of `st_blocks`, whatever the file system.
+/// The unit of `st_blocks` on every file system.
 pub(crate) const BLOCK_BYTES: u64 = 512;
 
-/// Which runs are kept whole.
+/// Which runs are kept in full.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Keep {
-    /// All.
+    /// All runs.
     #[default]
     All,
-    /// Those that did not pass.
+    /// The runs that did not pass.
     Failures,
-    /// Those, and so many of the newest that passed.
+    /// The runs that did not pass, and this many of the newest that passed.
     Newest(usize),
 }
 
@@ -67,19 +68,19 @@ impl FromStr for Keep {
     }
 }
 
-/// What was made smaller.
+/// The result of a compaction.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shrunk {
-    /// The folders of the runs.
+    /// The directories of the compacted runs.
     pub runs: Vec<PathBuf>,
-    /// By how many bytes of the disk.
+    /// The disk space that was freed, in bytes.
     pub bytes: u64,
 }
 
-/// Shrinks the runs below `root` that need not be kept whole.
+/// Compacts the runs below `root` that need not be kept in full.
 ///
 /// # Errors
-/// [`Failure::Host`] if something cannot be read or written; what was not shrunk by then is whole.
+/// [`Failure::Host`] if a file cannot be read or written. The runs that were not reached are unchanged.
 pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
     let spared = match keep {
         Keep::All => return Ok(Shrunk::default()),
@@ -103,7 +104,7 @@ pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
     Ok(shrunk)
 }
 
-/// The runs below a folder that passed, each with the time of its end.
+/// Finds the passing runs below a directory, each with its end time.
 fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> Result<()> {
     if let Ok(run) = RunFolder::open(folder)
         && let Some(ended) = passed_at(&run)
@@ -116,7 +117,7 @@ fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> 
     let fail = |error: &io::Error| Failure::host(format!("{} cannot be read: {error}", folder.display()));
     let entries = match fs::read_dir(folder) {
         Ok(entries) => entries,
-        // Somebody else has removed it meanwhile, such as a run that goes on.
+        // Another process, such as a run in progress, has removed it.
         Err(error) if error.kind() == io::ErrorKind::NotFound && depth < DEPTH_MAX => return Ok(()),
         Err(error) => return Err(fail(&error)),
     };
@@ -130,7 +131,8 @@ fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> 
     Ok(())
 }
 
-/// When the run passed, if it did so without a warning, whose evidence must stay. Results that cannot be read are no pass.
+/// When the run ended, if it passed without a warning. The evidence of a warning must be kept. Unreadable
+/// results do not count as a pass.
 pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
     #[derive(Deserialize)]
     struct Verdict {
@@ -146,11 +148,11 @@ pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
     (results.verdict == RunVerdict::Pass && results.warnings.is_empty()).then_some(ended)
 }
 
-/// Shrinks one run. Returns by how many bytes. If it is cut short, what it left is shrunk the next time. What somebody else
-/// shrinks just now is left to them: machines may share a campaign's folder, and two that write and remove the same files
-/// could lose a history.
+/// Compacts one run, and returns the number of bytes freed. The next call completes an interrupted
+/// compaction. A run that another process is compacting is skipped: machines may share a campaign directory,
+/// and concurrent writes and removals could lose a history.
 fn shrink(path: &Path) -> io::Result<u64> {
-    // For writing, since a network file system locks no file that is open for reading only.
+    // Opened for writing, because a network file system cannot lock a read-only descriptor exclusively.
     let results = File::options()
         .read(true)
         .write(true)
@@ -180,7 +182,7 @@ fn shrink(path: &Path) -> io::Result<u64> {
     Ok(before.saturating_sub(size(path)?))
 }
 
-/// Compresses a file, and reads it back before anybody relies on it.
+/// Compresses a file, and verifies the result by reading it back.
 fn compress(from: &Path, to: &Path) -> io::Result<()> {
     let bytes = fs::read(from)?;
     let part = to.with_extension("part");
@@ -197,7 +199,7 @@ fn compress(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(&part, to)
 }
 
-/// The compressed history, with its name, of a run that was made smaller; `None` where the history is as it was.
+/// The compressed history of a compacted run, with its name, or `None` if the history is not compressed.
 pub fn compressed(history: &Path) -> Option<(impl BufRead + use<>, String)> {
     if history.exists() {
         return None;
@@ -207,7 +209,7 @@ pub fn compressed(history: &Path) -> Option<(impl BufRead + use<>, String)> {
     Some((BufReader::new(decoder), packed.display().to_string()))
 }
 
-/// The history of a run, also of one that was made smaller.
+/// Reads the history of a run, which may be compacted.
 pub fn read_history(history: &Path) -> std::result::Result<Parsed, ReadError> {
     match compressed(history) {
         Some((packed, name)) => read_native(packed, &name),
@@ -215,7 +217,7 @@ pub fn read_history(history: &Path) -> std::result::Result<Parsed, ReadError> {
     }
 }
 
-/// The bytes that the files in a folder take on the disk: those of nodes and their disks have holes.
+/// The disk space of the files in a directory, in bytes. Node logs and disk data may be sparse.
 fn size(folder: &Path) -> io::Result<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(folder)? {
@@ -238,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    /// A made-up run of a verdict, or one that is going on; the later the greater `age`.
+    /// A synthetic run with this verdict, or one in progress. A greater `age` makes it end later.
     fn run(store: &TempDir, name: &str, verdict: Option<&str>, age: u64) -> PathBuf {
         let path = store.path().join("raft-register").join(name);
         fs::create_dir_all(path.join("nodes/n1")).unwrap();

@@ -1,4 +1,4 @@
-//! The store: a folder for every run.
+//! The store, which has a directory for each run.
 
 use std::fs;
 use std::io;
@@ -15,14 +15,14 @@ pub(crate) const LOGS: [&str; 2] = ["stdout.log", "stderr.log"];
 /// The output of the test commands.
 pub(crate) const COMMANDS_LOG: &str = "commands.log";
 
-/// The folder of one run, `store/<name>/<time>-<seed>/`.
+/// The directory of one run, `store/<name>/<time>-<seed>/`.
 #[derive(Clone, Debug)]
 pub struct RunFolder {
     path: PathBuf,
 }
 
 impl RunFolder {
-    /// Creates the folder of a new run and lets `latest` point to it.
+    /// Creates the directory of a new run, and points `latest` to it.
     ///
     /// # Errors
     /// [`Failure::Host`] if the store cannot be written.
@@ -40,7 +40,7 @@ impl RunFolder {
         Ok(folder)
     }
 
-    /// The folder of a run that is there already: its own path, or one of a file in it.
+    /// Opens an existing run, given its directory or a file in it.
     ///
     /// # Errors
     /// [`Failure::Input`] if there is no run.
@@ -59,25 +59,25 @@ impl RunFolder {
         Ok(folder)
     }
 
-    /// The folder itself.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The whole configuration.
+    /// The complete configuration.
     #[must_use]
     pub fn test_json(&self) -> PathBuf {
         self.path.join("test.json")
     }
 
-    /// What clients saw.
+    /// The history of client operations.
     #[must_use]
     pub fn history(&self) -> PathBuf {
         self.path.join("history.jsonl")
     }
 
-    /// What the nemesis did, and the roles that the nodes were seen in.
+    /// The nemesis log: the faults, and the observed roles of the nodes.
     #[must_use]
     pub fn nemesis(&self) -> PathBuf {
         self.path.join("nemesis.jsonl")
@@ -95,19 +95,19 @@ impl RunFolder {
         store.join("end-of-load")
     }
 
-    /// What happened around each fault, where that was asked for.
+    /// The observations around each fault, if they were requested.
     #[must_use]
     pub fn sights(&self) -> PathBuf {
         self.path.join("sights.json")
     }
 
-    /// The faults that were injected, to be played again.
+    /// The injected faults, for replay.
     #[must_use]
     pub fn schedule(&self) -> PathBuf {
         self.path.join("schedule.toml")
     }
 
-    /// What was found.
+    /// The results of the checks.
     #[must_use]
     pub fn results(&self) -> PathBuf {
         self.path.join("results.json")
@@ -133,13 +133,13 @@ impl RunFolder {
         })
     }
 
-    /// The page.
+    /// The HTML report.
     #[must_use]
     pub fn report(&self) -> PathBuf {
         self.path.join("report.html")
     }
 
-    /// The folder of the plots.
+    /// The directory of the plots.
     #[must_use]
     pub fn plots(&self) -> PathBuf {
         self.path.join("plots")
@@ -169,7 +169,7 @@ impl RunFolder {
         self.path.join("speed.json")
     }
 
-    /// The folder of one node's output and data.
+    /// The directory of one node's output and data.
     #[must_use]
     pub fn node(&self, node: &str) -> PathBuf {
         self.path.join("nodes").join(node)
@@ -188,20 +188,20 @@ impl RunFolder {
         self.path.join("messages.json")
     }
 
-    /// Writes a file whole: under another name first, so that nobody ever reads a half-written one.
+    /// Writes a file atomically, by renaming a temporary file, so that no reader sees partial content.
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be written.
     pub fn write(path: &Path, bytes: &[u8]) -> Result<()> {
         let mut part = path.as_os_str().to_owned();
-        // Of two processes that write it at once, the last one wins, with a whole file.
+        // If two processes write it concurrently, the last one wins, and the file is complete.
         part.push(format!(".{}.part", std::process::id()));
         let written = fs::write(&part, bytes).and_then(|()| fs::rename(&part, path));
         written.map_err(|error| Failure::not_writable(path, &error))
     }
 }
 
-/// That a path is not the folder of a run, and which one may have been meant.
+/// The error for a path that is not a run's directory. It suggests the run that may have been meant.
 fn no_run(path: &Path) -> Failure {
     let latest = path.join("latest");
     let shown = path.display();
@@ -221,15 +221,15 @@ fn no_run(path: &Path) -> Failure {
     })
 }
 
-/// The folder of one comparison, `store/<name>/<time>-<seed>/`. Its runs are in a store of their own within, so
-/// that the page finds their pages wherever the folder is moved to.
+/// The directory of one comparison, `store/<name>/<time>-<seed>/`. Its runs are in a nested store, so that
+/// the links in its report still work after the directory is moved.
 #[derive(Clone, Debug)]
 pub struct ComparisonFolder {
     path: PathBuf,
 }
 
 impl ComparisonFolder {
-    /// Creates the folder of a new comparison and lets `latest` point to it.
+    /// Creates the directory of a new comparison, and points `latest` to it.
     ///
     /// # Errors
     /// [`Failure::Host`] if the store cannot be written.
@@ -241,7 +241,7 @@ impl ComparisonFolder {
         Ok(folder)
     }
 
-    /// The folder of a comparison that is there already; none if `path` has no comparison.
+    /// Opens an existing comparison. Returns `None` if there is none at `path`.
     #[must_use]
     pub fn open(path: &Path) -> Option<Self> {
         let folder = Self {
@@ -250,7 +250,7 @@ impl ComparisonFolder {
         folder.json().is_file().then_some(folder)
     }
 
-    /// The folder itself.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -262,23 +262,23 @@ impl ComparisonFolder {
         self.path.join("runs")
     }
 
-    /// What was found.
+    /// The results of the comparison.
     #[must_use]
     pub fn json(&self) -> PathBuf {
         self.path.join("comparison.json")
     }
 
-    /// The page.
+    /// The HTML report.
     #[must_use]
     pub fn page(&self) -> PathBuf {
         self.path.join("comparison.html")
     }
 }
 
-/// Whether runs can be kept in `store`, which is created where it is missing.
+/// Checks that `store` is writable, and creates it if it is missing.
 ///
 /// # Errors
-/// [`Failure::Host`] if not.
+/// [`Failure::Host`] if it is not writable.
 pub fn check_writable(store: &Path) -> Result<()> {
     let probe = store.join(format!(".probe-{}", std::process::id()));
     let tried = fs::create_dir_all(store)
@@ -302,9 +302,9 @@ fn store_not_writable(path: &Path, error: &io::Error) -> Failure {
     }
 }
 
-/// The sandbox mounts a fresh, empty folder here, which would swallow the run.
+/// The sandbox mounts an empty directory here, so a run stored below it would be lost.
 const COVERED: &str = "/run";
-/// Here as well, but for the folders in it that the run uses.
+/// The same, except for the subdirectories that the run uses.
 const SHARED_MEMORY: &str = "/dev/shm";
 
 fn not_covered(absolute: &Path) -> Result<()> {
@@ -333,12 +333,12 @@ fn not_covered(absolute: &Path) -> Result<()> {
 /// How many runs of one seed may start in one second before their names run out.
 const SAME_NAME_MAX: u32 = 100;
 
-/// Creates the folder of a new run or comparison.
+/// Creates the directory of a new run or comparison.
 pub fn new_entry(store: &Path, name: &str, time: &str, seed: u64) -> Result<PathBuf> {
     new_folder(&store.join(name), &format!("{time}-{seed}"))
 }
 
-/// Creates a folder that was not there before. Two runs of one seed may start within one second.
+/// Creates a directory with an unused name. Two runs with the same seed may start within one second.
 fn new_folder(family: &Path, name: &str) -> Result<PathBuf> {
     fs::create_dir_all(family).map_err(|error| store_not_writable(family, &error))?;
     for attempt in 1..=SAME_NAME_MAX {
@@ -362,7 +362,7 @@ fn new_folder(family: &Path, name: &str) -> Result<PathBuf> {
     )))
 }
 
-/// Lets `latest` point to a run, in one step. The link is relative, so that a store can be moved.
+/// Points `latest` to a run atomically. The link is relative, so that a store can be moved.
 ///
 /// # Errors
 /// [`Failure::Host`] if the store cannot be written.
@@ -371,7 +371,7 @@ pub fn point_latest(store: &Path, run: &Path) -> Result<()> {
     let fail = |error: &io::Error| Failure::not_writable(&latest, error);
     let absolute = store.canonicalize().map_err(|error| fail(&error))?;
     let target = run.strip_prefix(&absolute).unwrap_or(run);
-    // Process ids repeat from one sandbox to the next, the names of runs do not.
+    // Process IDs repeat across sandboxes, but the names of runs are unique.
     let unique: Vec<_> = target
         .components()
         .map(|part| part.as_os_str().to_string_lossy())

@@ -327,8 +327,8 @@ fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
     directory.canonicalize()
 }
 
-/// Puts the file that describes the system into `folder`, as it was when the test was made: the one that it came from may
-/// have changed or gone since.
+/// Writes the system file into `directory` as it was when the test was created. The original may have been
+/// changed or removed since.
 ///
 /// # Errors
 /// If it cannot be written.

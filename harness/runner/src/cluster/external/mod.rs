@@ -227,7 +227,7 @@ impl External {
         command::run(task, task.command(), &self.spec.folder, &self.directory, expected)
     }
 
-    /// Everything that a command depends on, as a shell takes it.
+    /// Everything that a command depends on, quoted for a shell.
     fn script(&self, task: &Task) -> String {
         let env = task.env.iter().map(|(name, value)| format!("{name}={value}"));
         let words = Vec::from_iter(env.chain(task.words.iter().cloned()));

@@ -27,7 +27,7 @@ use crate::history::Clock;
 /// The least time for which the server of a removed node keeps running.
 const LINGER_MIN: Duration = Duration::from_secs(2);
 
-/// What membership changes work with.
+/// The parts of a run that membership changes use.
 pub(crate) struct Context {
     pub(crate) system: &'static dyn System,
     pub(crate) cluster: Arc<Cluster>,

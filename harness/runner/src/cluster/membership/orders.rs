@@ -144,7 +144,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
     Ok(None)
 }
 
-/// Empties a directory durably, so that no power failure brings back the old data. Returns the number of its entries.
+/// Empties a directory durably, so that a power failure cannot restore the old data.
 pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;

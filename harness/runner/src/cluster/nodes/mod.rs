@@ -203,7 +203,7 @@ impl Cluster {
             .name("processes".to_owned())
             .spawn(move || {
                 while stopped.recv_timeout(real(CLOSELY)) == Err(mpsc::RecvTimeoutError::Timeout) {
-                    // The run asks again, and reports an error then.
+                    // The run repeats this check, and reports any error then.
                     let _ = cluster.deaths();
                 }
             });

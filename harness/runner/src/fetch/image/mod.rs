@@ -33,7 +33,7 @@ use source::Source;
 pub const IMAGES: &str = "SPLITBRAIN_IMAGES";
 const CONFIG: &str = "config.json";
 const OWNERS: &str = "owners.json";
-/// What is known instead of an ID if an archive lacks a tag.
+/// Stored in place of an ID if an archive lacks a tag.
 const NO_IMAGE: &str = "none";
 const ROOTFS: &str = "rootfs";
 
