@@ -16,7 +16,7 @@ pub enum Failure {
     #[error("{0}")]
     Input(String),
     /// The host lacks a feature or a permission, or an I/O operation failed.
-    #[error("{problem}{}", mend_line(mend.as_deref()))]
+    #[error("{problem}{}", fix_line(mend.as_deref()))]
     Host {
         /// The cause.
         problem: String,
@@ -63,10 +63,11 @@ impl Failure {
 }
 
 /// The prefix of the line that gives the fix for a failure.
-pub(crate) const MEND: &str = "to fix it: ";
+pub(crate) const FIX_PREFIX: &str = "to fix it: ";
 
-fn mend_line(mend: Option<&str>) -> String {
-    mend.map(|mend| format!("\n  {MEND}{mend}")).unwrap_or_default()
+fn fix_line(mend: Option<&str>) -> String {
+    mend.map(|mend| format!("\n  {FIX_PREFIX}{mend}"))
+        .unwrap_or_default()
 }
 
 /// The failure for options that contradict each other.

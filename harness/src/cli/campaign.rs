@@ -227,10 +227,10 @@ fn plan(args: &PlanArgs) -> Result<Exit> {
         ));
     }
     let plan = Plan::make(&file, &night, first_seed)?.for_shards(args.shards.get())?;
-    let folder = create_night(&args.output, &file, &plan, args.database.as_deref())?;
+    let directory = create_night(&args.output, &file, &plan, args.database.as_deref())?;
     output::print(&format!(
         "{}\n{} of {}, nightly run {night}; plan {}\n",
-        folder.plan_file().display(),
+        directory.plan_file().display(),
         output::plural(plan.units.len() as u64, "unit"),
         plan.header.campaign,
         &plan.header.hash[..16],
@@ -273,13 +273,13 @@ struct Execution {
 
 impl Execution {
     /// Executes the remaining units. Returns the exit code of the signal that interrupted them, if one did.
-    fn run(&self, folder: &CampaignFolder, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
+    fn run(&self, directory: &CampaignFolder, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
         let mut options = run::Execution::default();
         (options.partition, options.jobs, options.keep) = (partition, self.jobs.get(), self.keep);
         options.budget = self.budget.map(|budget| budget.0);
         options.retries_harness_errors = self.retry_harness_errors;
         options.build.clone_from(&self.build);
-        let interrupted = run::execute(folder, plan, &options)?;
+        let interrupted = run::execute(directory, plan, &options)?;
         if interrupted.is_some() {
             output::note("interrupted; rerun the same command to continue");
         }
@@ -288,8 +288,8 @@ impl Execution {
 }
 
 fn run(args: &RunArgs) -> Result<Exit> {
-    let folder = CampaignFolder::open(&args.dir)?;
-    let plan = Plan::read(&folder.plan_file())?;
+    let directory = CampaignFolder::open(&args.dir)?;
+    let plan = Plan::read(&directory.plan_file())?;
     let partition = match args.partition {
         Some(partition) => partition,
         None => match Partition::of_environment(|name| std::env::var(name).ok())? {
@@ -300,14 +300,14 @@ fn run(args: &RunArgs) -> Result<Exit> {
             None => Partition::WHOLE,
         },
     };
-    let interrupted = args.execution.run(&folder, &plan, partition)?;
-    let report = Report::of_directory(&folder, partition, &KnownIssues::default())?;
+    let interrupted = args.execution.run(&directory, &plan, partition)?;
+    let report = Report::of_directory(&directory, partition, &KnownIssues::default())?;
     let exit = report
         .exit(FailOn::Unknown)?
         .worst(interrupted.unwrap_or(Exit::Pass));
     output::print(&report.text(output::width()));
     // A failure to render the dashboard does not change the results.
-    match dashboard::of_folder(&folder, partition) {
+    match dashboard::of_folder(&directory, partition) {
         Ok(page) => {
             output::print(&format!("\npage: {}\n", page.display()));
             Ok(exit)
@@ -410,10 +410,10 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
         .dirs
         .iter()
         .filter(|dir| !several || !CampaignFolder::is_memory(dir));
-    let folders = dirs.map(|dir| CampaignFolder::open(dir));
-    let folders = folders.collect::<Result<Vec<CampaignFolder>>>()?;
+    let directories = dirs.map(|dir| CampaignFolder::open(dir));
+    let directories = directories.collect::<Result<Vec<CampaignFolder>>>()?;
     // If the merge fails, the empty database stays, because another merge may be using it.
-    Nights::create(&args.output)?.merge(&folders)?;
+    Nights::create(&args.output)?.merge(&directories)?;
     output::print(&format!("{}\n", args.output.display()));
     if let Some(days) = args.expiry.keep_days {
         expire(&args.output, days)?;

@@ -14,7 +14,7 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults};
 use splitbrain_runner::verdict::evidence::FINAL_READS;
 
 use super::check_assessment;
-use super::check_modes::{Claims, OWN_CLAIMS, judge_modes};
+use super::check_modes::{Claims, OWN_CLAIMS, check_modes};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{check_claim, history_file, visualise};
@@ -159,11 +159,13 @@ pub(super) fn exit(verdict: ClaimVerdict) -> Exit {
 /// its timestamps if that differs.
 fn check_file(
     file: &Path,
-    asked: Option<Consistency>,
+    requested: Option<Consistency>,
     args: &CheckArgs,
     kept: &mut Vec<Imported>,
 ) -> Result<Checked> {
-    if let Some(checked) = check_flat(file, asked, args).or_else(|| check_flat_registers(file, asked, args)) {
+    if let Some(checked) =
+        check_flat(file, requested, args).or_else(|| check_flat_registers(file, requested, args))
+    {
         return Ok(checked);
     }
     let is_directory = file.is_dir();
@@ -205,32 +207,32 @@ fn check_file(
     rules::admits(read, file, by)?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
     let started = Instant::now();
-    let (model, consistency, judged) = match &read.content {
+    let (model, consistency, outcome) = match &read.content {
         Content::Native(parsed) => {
             if let Some(level) = by.level() {
                 return Err(isolation::refusal(file, level, "registers"));
             }
             let model = calls::native_model(parsed, by.model(), file)?;
-            let claims = Claims::of(file, asked, by)?;
-            let (consistency, mut judged) = judge_modes(&parsed.history, read.versions, file, &claims, by)?;
-            if let Some(found) = &mut judged.counterexample {
+            let claims = Claims::of(file, requested, by)?;
+            let (consistency, mut outcome) = check_modes(&parsed.history, read.versions, file, &claims, by)?;
+            if let Some(found) = &mut outcome.counterexample {
                 found.answered = responders::in_folder(file, &parsed.history, found);
             }
-            (model.into(), consistency, judged)
+            (model.into(), consistency, outcome)
         }
         Content::Calls(calls) => match is_directory
-            .then(|| check_claim::judge_run(read, file, by))
+            .then(|| check_claim::check_run(read, file, by))
             .transpose()?
             .flatten()
         {
-            Some(judged) => judged,
+            Some(outcome) => outcome,
             None => {
-                let consistency = asked.unwrap_or(Consistency::Linearizable);
-                let (model, mut judged) = calls::judge(read, calls, file, consistency, by)?;
+                let consistency = requested.unwrap_or(Consistency::Linearizable);
+                let (model, mut outcome) = calls::judge(read, calls, file, consistency, by)?;
                 if let Some(by_time) = kept.get(1) {
-                    judged = calls::in_both_orders(judged, by_time, file, consistency, by)?;
+                    outcome = calls::in_both_orders(outcome, by_time, file, consistency, by)?;
                 }
-                (model, rules::held_to(model, consistency.name(), by), judged)
+                (model, rules::held_to(model, consistency.name(), by), outcome)
             }
         },
     };
@@ -239,7 +241,7 @@ fn check_file(
     let mut checked = Checked::new(
         file,
         (read.format, model, consistency),
-        judged,
+        outcome,
         [parse_ms, check_ms],
     );
     if is_directory {
@@ -259,18 +261,18 @@ fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
         return Ok(None);
     }
     let (started, by) = (Instant::now(), args.by());
-    let Some((model, format, judged)) = check_claim::judge_long_run(file, &by)? else {
+    let Some((model, format, outcome)) = check_claim::check_long_run_claims(file, &by)? else {
         return Ok(None);
     };
     let times_ms = [0.0, started.elapsed().as_secs_f64() * 1e3];
-    let mut checked = Checked::new(file, (format, model, OWN_CLAIMS), judged, times_ms);
+    let mut checked = Checked::new(file, (format, model, OWN_CLAIMS), outcome, times_ms);
     checked.add_run(file, &by)?;
     Ok(Some(checked))
 }
 
 /// Checks transactions in flat arrays, if those suffice for the requested options.
-fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
-    let is_other = !matches!(asked, None | Some(Consistency::Linearizable))
+fn check_flat(file: &Path, requested: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
+    let is_other = !matches!(requested, None | Some(Consistency::Linearizable))
         || !matches!(args.format, None | Some(Format::JepsenEdn | Format::Plume))
         || args.by.asks_for_more()
         || args.html.is_some()
@@ -289,21 +291,21 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
         Format::JepsenEdn
     };
     let args = &match args.by.consistency() {
-        _ if args.format.is_some_and(|asked| asked != format) => return None,
+        _ if args.format.is_some_and(|requested| requested != format) => return None,
         None if format.has_only_sessions() => args.with_consistency(WITHOUT_TIMES),
         _ => args.clone(),
     };
-    let (model, judged) = flat::judge(&txns, file, &args.by().for_part(1))?;
+    let (model, outcome) = flat::judge(&txns, file, &args.by().for_part(1))?;
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
     let consistency = args
         .by
         .level()
         .map_or(Consistency::Linearizable.name(), Level::name);
-    let is_strict = args.by.level().is_none() && judged.verdict == ClaimVerdict::Valid;
+    let is_strict = args.by.level().is_none() && outcome.verdict == ClaimVerdict::Valid;
     let mut checked = Checked::new(
         file,
         (format, model.into(), consistency),
-        judged,
+        outcome,
         [parse_ms, check_ms],
     );
     checked.report.isolation = is_strict.then(IsolationReport::strict);
@@ -311,9 +313,9 @@ fn check_flat(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Opti
 }
 
 /// Checks an EDN file of integer registers for linearizability, without building its calls.
-fn check_flat_registers(file: &Path, asked: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
+fn check_flat_registers(file: &Path, requested: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
     let is_other = args.by.consistency().is_some()
-        && (asked != Some(Consistency::Linearizable) || args.by.level().is_some())
+        && (requested != Some(Consistency::Linearizable) || args.by.level().is_some())
         || !matches!(args.format, None | Some(Format::JepsenEdn))
         || args.by.initial().is_some()
         || args.by.read_mode().is_some()
@@ -325,12 +327,12 @@ fn check_flat_registers(file: &Path, asked: Option<Consistency>, args: &CheckArg
     let started = Instant::now();
     let registers = flat::registers(&history_file::history_of(file))?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
-    let (model, judged) = flat::check_registers(&registers, file, &args.by().for_part(1))?;
+    let (model, outcome) = flat::check_registers(&registers, file, &args.by().for_part(1))?;
     let times_ms = [parse_ms, started.elapsed().as_secs_f64() * 1e3 - parse_ms];
     Some(Checked::new(
         file,
         (Format::JepsenEdn, model.into(), Consistency::Linearizable.name()),
-        judged,
+        outcome,
         times_ms,
     ))
 }
@@ -348,13 +350,13 @@ impl Checked {
     fn new(
         file: &Path,
         (format, model, consistency): (Format, Model, &'static str),
-        mut judged: Judged,
+        mut outcome: Judged,
         [parse_ms, check_ms]: [f64; 2],
     ) -> Self {
-        judged
+        outcome
             .warnings
-            .extend(format_warnings(format, consistency, judged.verdict));
-        let assessment = check_assessment::of_history(&judged, consistency);
+            .extend(format_warnings(format, consistency, outcome.verdict));
+        let assessment = check_assessment::of_history(&outcome, consistency);
         let report = FileReport {
             file: file.display().to_string(),
             format: format.name(),
@@ -364,20 +366,20 @@ impl Checked {
             initial: None,
             verdict: check_assessment::verdict(&assessment),
             assessment,
-            reason: judged.reason,
-            warnings: judged.warnings,
-            undecided: judged.undecided,
-            ops: judged.ops,
+            reason: outcome.reason,
+            warnings: outcome.warnings,
+            undecided: outcome.undecided,
+            ops: outcome.ops,
             parse_ms,
             check_ms,
-            counterexample: judged.counterexample,
-            explanation: judged.explanation,
-            read_mode: judged.read_mode,
+            counterexample: outcome.counterexample,
+            explanation: outcome.explanation,
+            read_mode: outcome.read_mode,
         };
         Self {
             report,
             model,
-            certificate: judged.certificate,
+            certificate: outcome.certificate,
         }
     }
 

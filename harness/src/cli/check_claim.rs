@@ -27,7 +27,7 @@ use crate::workload::Model;
 ///
 /// # Errors
 /// If the test of the run cannot be read, or has no such read mode.
-pub(super) fn judge_run(
+pub(super) fn check_run(
     read: &Imported,
     file: &Path,
     by: &JudgeOptions,
@@ -39,8 +39,8 @@ pub(super) fn judge_run(
         return Ok(None);
     };
     let run = RunHistory::of_run(Cow::Borrowed(read), &test, ops, file);
-    let judged = in_short_for(&test, check_claims(&test, &run, by)?, run.history.ops.len(), by)?;
-    Ok(Some((ops.model, OWN_CLAIMS, judged)))
+    let summary = summarize(&test, check_claims(&test, &run, by)?, run.history.ops.len(), by)?;
+    Ok(Some((ops.model, OWN_CLAIMS, summary)))
 }
 
 /// Checks the claims of the run in the directory `file` without loading its history. Returns `None` unless it
@@ -48,7 +48,10 @@ pub(super) fn judge_run(
 ///
 /// # Errors
 /// If the run cannot be read, or has no such read mode.
-pub(super) fn judge_long_run(file: &Path, by: &JudgeOptions) -> Result<Option<(Model, Format, Judged)>> {
+pub(super) fn check_long_run_claims(
+    file: &Path,
+    by: &JudgeOptions,
+) -> Result<Option<(Model, Format, Judged)>> {
     let (Some(test), history) = (test_of(file, by)?, file.join("history.jsonl")) else {
         return Ok(None);
     };
@@ -63,22 +66,22 @@ pub(super) fn judge_long_run(file: &Path, by: &JudgeOptions) -> Result<Option<(M
     for warning in &outcome.run.warnings {
         output::note(&format!("note: {}: {warning}", file.display()));
     }
-    let mut judged = in_short_for(&test, outcome.checked, ops, by)?;
+    let mut summary = summarize(&test, outcome.checked, ops, by)?;
     if let Some(workload) = test.ops() {
-        return Ok(Some((workload.model, Format::ElleJson, judged)));
+        return Ok(Some((workload.model, Format::ElleJson, summary)));
     }
-    if let Some(found) = &mut judged.counterexample {
+    if let Some(found) = &mut summary.counterexample {
         found.answered = responders::in_folder(file, &outcome.run.history, found);
     }
     let model = match test.header().model {
         DataModel::Register => BuiltIn::Register,
         DataModel::CasRegister => BuiltIn::CasRegister,
     };
-    Ok(Some((model.into(), Format::Native, judged)))
+    Ok(Some((model.into(), Format::Native, summary)))
 }
 
 /// The verdict on all claims, or on that of the requested read mode.
-fn in_short_for(test: &Test, mut checked: Checked, ops: usize, by: &JudgeOptions) -> Result<Judged> {
+fn summarize(test: &Test, mut checked: Checked, ops: usize, by: &JudgeOptions) -> Result<Judged> {
     if let Some(name) = by.read_mode() {
         let known: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
         let name = *names::find("read mode of the run", name, &known, |mode| mode)?;

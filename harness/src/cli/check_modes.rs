@@ -38,17 +38,17 @@ pub(super) struct Claims {
 
 impl Claims {
     /// The requested model, or else the claims of the run in the directory `file`.
-    pub(super) fn of(file: &Path, asked: Option<Consistency>, by: &JudgeOptions) -> Result<Self> {
+    pub(super) fn of(file: &Path, requested: Option<Consistency>, by: &JudgeOptions) -> Result<Self> {
         let test = file.join("test.json");
         let mut claims = Self {
             own: Vec::new(),
-            other: asked.unwrap_or(Consistency::Linearizable),
+            other: requested.unwrap_or(Consistency::Linearizable),
             versions: None,
             versions_must_differ: false,
             modes: Vec::new(),
         };
         // Only linearizability has witnesses.
-        if asked.is_none() && !by.certifies() && test.is_file() {
+        if requested.is_none() && !by.certifies() && test.is_file() {
             let test = Test::read(&test)?;
             claims.versions = test.versions()?;
             claims.versions_must_differ = test.has_exact_versions();
@@ -56,7 +56,7 @@ impl Claims {
                 claims.own.push((mode.name.clone(), catalog::model(&mode.claim)?));
             }
             claims.modes = test.read_modes;
-        } else if asked.is_none() && by.read_mode().is_none() && test.is_file() {
+        } else if requested.is_none() && by.read_mode().is_none() && test.is_file() {
             output::note_once(
                 "note: for a witness, every read mode is checked for linearizability, even if the run claims less; \
                  select one with --read-mode",
@@ -79,7 +79,7 @@ impl Claims {
 
 /// Checks the requested mode, or else each mode separately. Linearizable modes must also be linearizable
 /// together, because they read the same register. Also returns the name of the model that was checked.
-pub(super) fn judge_modes(
+pub(super) fn check_modes(
     history: &History,
     versions: Option<VersionScope>,
     file: &Path,
@@ -146,40 +146,40 @@ pub(super) fn judge_modes(
         .map(|(name, _)| name.as_str())
         .collect();
     let ops = history.ops.len();
-    let mut whole = match together.len() {
+    let mut combined = match together.len() {
         0 | 1 => Judged::empty(ops, ClaimVerdict::Valid),
         count if count == models.len() => judged(history, None, Consistency::Linearizable, 1),
         _ => judged(&of_modes(history, &together), None, Consistency::Linearizable, 1),
     };
-    if whole.verdict != ClaimVerdict::Valid {
+    if combined.verdict != ClaimVerdict::Valid {
         let names = together.join(", ");
-        whole.reason = format!(
+        combined.reason = format!(
             "each of {names} is valid separately, but not together: {}",
-            whole.reason
+            combined.reason
         );
-        return Ok((Consistency::Linearizable.name(), whole));
+        return Ok((Consistency::Linearizable.name(), combined));
     }
-    whole.ops = ops;
-    whole.warnings = warnings;
+    combined.ops = ops;
+    combined.warnings = warnings;
     let first = models[0].1;
     if models.iter().any(|(_, model)| *model != first) {
         let kept: Vec<String> = models
             .iter()
             .map(|(name, model)| format!("{name} {model}"))
             .collect();
-        whole.reason = format!(
+        combined.reason = format!(
             "held over {ops} ops for each of the read modes: {}",
             kept.join(", ")
         );
-        return Ok((OWN_CLAIMS, whole));
+        return Ok((OWN_CLAIMS, combined));
     }
     let also = if together.is_empty() {
         ""
     } else {
         ", and for all together"
     };
-    whole.reason = format!("held over {ops} ops for each of the read modes {names}{also}");
-    Ok((first.name(), whole))
+    combined.reason = format!("held over {ops} ops for each of the read modes {names}{also}");
+    Ok((first.name(), combined))
 }
 
 /// Splits a history by read mode. Each part has the reads of one mode and all updates. Successful reads
@@ -238,14 +238,14 @@ mod tests {
 "#;
 
     #[test]
-    fn the_folder_of_a_run_is_judged_by_what_its_read_modes_claim() {
-        let folder = tempfile::tempdir().unwrap();
+    fn a_run_directory_is_checked_against_the_claims_of_its_read_modes() {
+        let directory = tempfile::tempdir().unwrap();
         let test = crate::config::configure(
             TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap(),
         )
         .unwrap();
-        fs::write(folder.path().join("test.json"), test.to_json()).unwrap();
-        let file = folder.path().join("history.jsonl");
+        fs::write(directory.path().join("test.json"), test.to_json()).unwrap();
+        let file = directory.path().join("history.jsonl");
         fs::write(&file, HISTORY).unwrap();
         let history = read_native_file(&file).unwrap().history;
         let judge = |file: &Path, options: &str| {
@@ -253,20 +253,20 @@ mod tests {
             let Command::Check(args) = Cli::try_parse_from(line.split_whitespace()).unwrap().command else {
                 panic!("{line}");
             };
-            let asked = options
+            let requested = options
                 .strip_prefix("--consistency=")
                 .map(|name| catalog::model(name).unwrap());
-            let claims = Claims::of(file, asked, &args.by()).unwrap();
-            let (model, judged) = judge_modes(&history, None, file, &claims, &args.by()).unwrap();
+            let claims = Claims::of(file, requested, &args.by()).unwrap();
+            let (model, judged) = check_modes(&history, None, file, &claims, &args.by()).unwrap();
             (model, judged.verdict, judged.reason)
         };
-        let (model, verdict, reason) = judge(folder.path(), "");
+        let (model, verdict, reason) = judge(directory.path(), "");
         assert_eq!((model, verdict), (OWN_CLAIMS, ClaimVerdict::Valid), "{reason}");
         assert!(reason.contains("log linearizable, leader-local "), "{reason}");
-        let (model, verdict, _) = judge(folder.path(), "--read-mode=log");
+        let (model, verdict, _) = judge(directory.path(), "--read-mode=log");
         assert_eq!((model, verdict), ("linearizable", ClaimVerdict::Valid));
         // An explicit option overrides the claims, and a history file alone has none.
-        for (file, options) in [(folder.path(), "--consistency=linearizable"), (&file, "")] {
+        for (file, options) in [(directory.path(), "--consistency=linearizable"), (&file, "")] {
             let (model, verdict, reason) = judge(file, options);
             assert_eq!(
                 (model, verdict),

@@ -49,7 +49,7 @@ pub(super) struct FileReport {
 /// Summarizes several files, and names those that are not valid, because the exit code reflects only the
 /// worst.
 pub(super) fn summary(files: &[PathBuf], found: &[Option<ClaimVerdict>]) -> Option<String> {
-    let told = [
+    let categories = [
         (Some(ClaimVerdict::Valid), "valid"),
         (Some(ClaimVerdict::Invalid), "invalid"),
         (Some(ClaimVerdict::Unknown), "unknown"),
@@ -64,7 +64,7 @@ pub(super) fn summary(files: &[PathBuf], found: &[Option<ClaimVerdict>]) -> Opti
             (count, _) => Some(format!("{count} {word}: {}", names.join(", "))),
         }
     };
-    let lines: Vec<String> = told.into_iter().filter_map(line).collect();
+    let lines: Vec<String> = categories.into_iter().filter_map(line).collect();
     (files.len() > 1).then(|| format!("{} files:\n  {}", files.len(), lines.join("\n  ")))
 }
 

@@ -8,12 +8,14 @@ use super::Cli;
 use crate::failure::{Failure, Result};
 
 /// The environment variable with which a shell's script requests completions.
-const ASKED_BY: &str = "SPLITBRAIN_COMPLETE";
+const REQUEST_VARIABLE: &str = "SPLITBRAIN_COMPLETE";
 const PROGRAM: &str = "splitbrain";
 
 /// Prints the completions and exits, if a shell has requested them.
-pub(super) fn answer() {
-    CompleteEnv::with_factory(Cli::command).var(ASKED_BY).complete();
+pub(super) fn respond() {
+    CompleteEnv::with_factory(Cli::command)
+        .var(REQUEST_VARIABLE)
+        .complete();
 }
 
 /// The completion script for a shell.
@@ -27,7 +29,7 @@ pub(super) fn script(shell: Shell) -> Result<String> {
     let completer = completer.ok_or_else(|| Failure::host(format!("there are no completions for {name}")))?;
     let mut script = Vec::new();
     completer
-        .write_registration(ASKED_BY, PROGRAM, PROGRAM, PROGRAM, &mut script)
+        .write_registration(REQUEST_VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)
         .map_err(|error| Failure::host(format!("cannot write the completions: {error}")))?;
     let mut script = String::from_utf8_lossy(&script).into_owned();
     if shell == Shell::Zsh {

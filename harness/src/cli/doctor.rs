@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn without_iptables_what_needs_it_is_impossible_and_the_mend_is_said() {
+    fn without_iptables_its_faults_are_unavailable_and_the_fix_is_shown() {
         let probe = Probe {
             user_namespace: true,
             sandbox: Ok(()),
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_sandbox_nothing_is_possible_and_only_it_needs_mending() {
+    fn without_a_sandbox_nothing_is_available_and_only_its_fix_is_shown() {
         let probe = Probe {
             user_namespace: true,
             sandbox: Err(SandboxError::UserNamespacesOff),

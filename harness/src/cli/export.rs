@@ -113,12 +113,12 @@ fn to_file(read: &Imported, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> 
     beside.push(".part");
     let beside = PathBuf::from(beside);
     let file = File::create(&beside).map_err(|error| cannot_write(&shown, &error))?;
-    let whole = || -> std::result::Result<Vec<Loss>, ExportError> {
+    let write_all = || -> std::result::Result<Vec<Loss>, ExportError> {
         let losses = written(read, args, file)?;
         fs::rename(&beside, out)?;
         Ok(losses)
     };
-    whole().map_err(|error| {
+    write_all().map_err(|error| {
         // The partial file is useless, and the write error is the one to report.
         let _ = fs::remove_file(&beside);
         failure(args, &shown, error)

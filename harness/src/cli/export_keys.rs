@@ -62,7 +62,7 @@ pub(super) fn write(
     let mut beside = out.as_os_str().to_owned();
     beside.push(".part");
     let beside = PathBuf::from(beside);
-    let mut whole = || -> std::result::Result<(), ExportError> {
+    let mut write_all = || -> std::result::Result<(), ExportError> {
         fs::create_dir_all(&beside)?;
         let mut taken = HashSet::new();
         for (number, part) in parts.iter().enumerate() {
@@ -74,7 +74,7 @@ pub(super) fn write(
         }
         Ok(fs::rename(&beside, out)?)
     };
-    whole().inspect_err(|_| {
+    write_all().inspect_err(|_| {
         // The partial directory is useless, and the write error is the one to report.
         let _ = fs::remove_dir_all(&beside);
     })?;

@@ -58,7 +58,7 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
     for folder in around {
         // The runs are already compacted, so the next `gc` would not retry this. The user must render the
         // report.
-        if let Err(failure) = draw_again(folder) {
+        if let Err(failure) = render_again(folder) {
             let folder = quoted(&folder.display().to_string());
             output::note(&format!(
                 "error: a report may still link to compacted runs: {failure}; fix that, then regenerate it with \
@@ -76,7 +76,7 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
 }
 
 /// Renders the report of a comparison or a campaign again, because its links to compacted runs are broken.
-fn draw_again(folder: &Path) -> Result<()> {
+fn render_again(folder: &Path) -> Result<()> {
     if let Some(comparison) = ComparisonFolder::open(folder) {
         compare::redraw(&comparison)?;
     } else if folder.join("campaign.html").is_file()

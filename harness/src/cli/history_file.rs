@@ -39,13 +39,13 @@ pub(super) fn is_stdin(file: &Path) -> bool {
 /// The path of the history file. As for `report`, a run's directory stands for its history.
 pub(super) fn history_of(file: &Path) -> PathBuf {
     match file.is_dir() {
-        true => in_folder(file).unwrap_or_else(|| file.join(HISTORIES[0])),
+        true => in_directory(file).unwrap_or_else(|| file.join(HISTORIES[0])),
         false => file.to_owned(),
     }
 }
 
-fn in_folder(folder: &Path) -> Option<PathBuf> {
-    let files = HISTORIES.iter().map(|name| folder.join(name));
+fn in_directory(directory: &Path) -> Option<PathBuf> {
+    let files = HISTORIES.iter().map(|name| directory.join(name));
     files.into_iter().find(|file| file.is_file())
 }
 
@@ -76,7 +76,7 @@ pub(super) fn import(file: &Path, format: Option<Format>, model: Option<Model>) 
     if is_stdin(file) {
         return read_from(io::stdin().lock(), format, model, STDIN);
     }
-    if file.is_dir() && in_folder(file).is_none() {
+    if file.is_dir() && in_directory(file).is_none() {
         return cobra_logs(file)?.ok_or_else(|| no_history(file));
     }
     let path = history_of(file);
@@ -91,8 +91,8 @@ pub(super) fn import(file: &Path, format: Option<Format>, model: Option<Model>) 
 }
 
 /// The history of a directory of Cobra's logs, if it is one.
-fn cobra_logs(folder: &Path) -> Result<Option<Imported>> {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+fn cobra_logs(directory: &Path) -> Result<Option<Imported>> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let is_log = |name: &str| {
         name.strip_prefix('T')
             .and_then(|rest| rest.strip_suffix(".log")?.parse::<u64>().ok())
@@ -120,27 +120,29 @@ fn read_from(
     let read = (&mut input).take(GZIP.len() as u64).read_to_end(&mut head);
     read.map_err(|error| failed(&format!("{name}: cannot be read: {error}")))?;
     let is_packed = head == GZIP;
-    let whole = Cursor::new(head).chain(input);
+    let stream = Cursor::new(head).chain(input);
     let parse = |input: &mut dyn Read| match model {
         Some(model) => model.read(input, format, name),
         None => codec::read_from(input, format, name),
     };
     let read = match is_packed {
-        true => parse(&mut WithinRoom::new(MultiGzDecoder::new(whole))),
-        false => parse(&mut WithinRoom::new(whole)),
+        true => parse(&mut WithinRoom::new(MultiGzDecoder::new(stream))),
+        false => parse(&mut WithinRoom::new(stream)),
     };
     read.map_err(|error| failed(&error))
 }
 
 /// The error for a directory without a history. It mentions subdirectories that have one, such as the per-key
 /// ones in Jepsen's `independent`.
-fn no_history(folder: &Path) -> Failure {
-    let inner = fs::read_dir(folder).into_iter().flatten().flatten();
-    let inner = inner.filter(|entry| in_folder(&entry.path()).is_some()).count();
-    let shown = folder.display();
-    let latest = folder.join(LATEST);
+fn no_history(directory: &Path) -> Failure {
+    let inner = fs::read_dir(directory).into_iter().flatten().flatten();
+    let inner = inner
+        .filter(|entry| in_directory(&entry.path()).is_some())
+        .count();
+    let shown = directory.display();
+    let latest = directory.join(LATEST);
     Failure::Input(match inner {
-        _ if in_folder(&latest).is_some() => format!(
+        _ if in_directory(&latest).is_some() => format!(
             "{shown} is a store, not a history; check the latest run with {}, or all runs of one name with {shown}/NAME/*",
             latest.display()
         ),

@@ -290,7 +290,7 @@ fn mutants() -> Listing {
             &format!("{}/{}", system.name(), mutant.name),
             mutant.breaks,
             mutant.anomaly,
-            &seen_by(mutant),
+            &detecting_command(mutant),
         ])
     });
     Listing {
@@ -300,7 +300,7 @@ fn mutants() -> Listing {
 }
 
 /// The command that detects a mutant, with the workload and the faults that it needs.
-fn seen_by(mutant: &MutantInfo) -> String {
+fn detecting_command(mutant: &MutantInfo) -> String {
     let command = match mutant.venue {
         Venue::Processes => "run",
         Venue::Simulator => "simulate",

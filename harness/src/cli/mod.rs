@@ -282,7 +282,7 @@ struct RunArgs {
 
 /// Parses and executes the command line of this process, and returns its exit code.
 pub(crate) fn main() -> ExitCode {
-    complete::answer();
+    complete::respond();
     let cli = match parse_check().map_or_else(parse, Ok) {
         Ok(cli) => cli,
         Err(mut error) => {

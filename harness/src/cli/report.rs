@@ -41,30 +41,30 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         });
         return Ok(Exit::Pass);
     }
-    if let Some(folder) = ComparisonFolder::open(&args.run) {
-        compare::redraw(&folder)?;
-        output::print(&format!("{}\n", folder.page().display()));
+    if let Some(directory) = ComparisonFolder::open(&args.run) {
+        compare::redraw(&directory)?;
+        output::print(&format!("{}\n", directory.page().display()));
         return Ok(Exit::Pass);
     }
-    if is_nights(&args.run) {
+    if is_sqlite_database(&args.run) {
         for page in dashboard::Dashboards::default().write(&args.run)? {
             output::print(&format!("{}\n", page.display()));
         }
         return Ok(Exit::Pass);
     }
-    if let Ok(folder) = CampaignFolder::open(&args.run) {
-        let page = dashboard::draw_again(&folder)?;
+    if let Ok(directory) = CampaignFolder::open(&args.run) {
+        let page = dashboard::draw_again(&directory)?;
         output::print(&format!("{}\n", page.display()));
         return Ok(Exit::Pass);
     }
-    let folder = RunFolder::open(&args.run)?;
-    redraw(&folder)?;
-    output::print(&format!("{}\n", folder.report().display()));
+    let directory = RunFolder::open(&args.run)?;
+    redraw(&directory)?;
+    output::print(&format!("{}\n", directory.report().display()));
     Ok(Exit::Pass)
 }
 
 /// Whether the file is a SQLite database. Its content is validated when it is opened.
-fn is_nights(path: &Path) -> bool {
+fn is_sqlite_database(path: &Path) -> bool {
     const MAGIC: &[u8] = b"SQLite format 3\0";
     let mut start = Vec::new();
     let read = fs::File::open(path).and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut start));

@@ -132,16 +132,16 @@ fn found_orders(
         Content::Native(parsed) => {
             let part = part(&parsed.history, report.read_mode.as_deref());
             let mut orders = register_orders(&part, &options);
-            let whole = |at: &mut u32| *at = part.index_of(*at as usize).0;
+            let to_original_index = |at: &mut u32| *at = part.index_of(*at as usize).0;
             for found in &mut orders {
-                found.ops.iter_mut().for_each(whole);
+                found.ops.iter_mut().for_each(to_original_index);
                 found
                     .orders
                     .iter_mut()
                     .flat_map(|order| &mut order.order)
-                    .for_each(whole);
+                    .for_each(to_original_index);
                 if let OrdersEnd::Stuck(at) = &mut found.end {
-                    whole(at);
+                    to_original_index(at);
                 }
             }
             return Some(orders);

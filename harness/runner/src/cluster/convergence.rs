@@ -12,8 +12,8 @@ use super::view::{NodeView, View};
 const POLL: Duration = Duration::from_millis(20);
 
 /// How long the nodes may take to reach the same applied version after the load has stopped.
-const REST_PATIENCE: Duration = Duration::from_secs(2);
-const REST_POLL: Duration = Duration::from_millis(20);
+const QUIESCENCE_TIMEOUT: Duration = Duration::from_secs(2);
+const QUIESCENCE_POLL: Duration = Duration::from_millis(20);
 
 impl View {
     /// Waits until the first `members` nodes have applied the same version, as they will without writes.
@@ -22,22 +22,22 @@ impl View {
         let began = Instant::now();
         loop {
             let applied = self.applied_by_all(members, began);
-            if applied.is_some() || began.elapsed() >= REST_PATIENCE {
+            if applied.is_some() || began.elapsed() >= QUIESCENCE_TIMEOUT {
                 return applied;
             }
-            time::sleep(REST_POLL).await;
+            time::sleep(QUIESCENCE_POLL).await;
         }
     }
 
     /// The applied version, if all of these nodes have reported the same one after `since`.
     fn applied_by_all(&self, members: usize, since: Instant) -> Option<Version> {
         let nodes = self.nodes();
-        let mut said = nodes.iter().take(members).map(|view| {
-            let (status, _) = view.said.filter(|(_, at)| *at >= since)?;
+        let mut reported = nodes.iter().take(members).map(|view| {
+            let (status, _) = view.last_status.filter(|(_, at)| *at >= since)?;
             Some(status.applied)
         });
-        let first = said.next()??;
-        said.all(|applied| applied == Some(first)).then_some(first)
+        let first = reported.next()??;
+        reported.all(|applied| applied == Some(first)).then_some(first)
     }
 
     /// Waits until the first `members` nodes have converged. On a timeout, returns one sentence for each
@@ -67,7 +67,7 @@ impl View {
         let nodes = self.nodes();
         let members = &nodes[..members.min(nodes.len())];
         match self.has_leader {
-            true => apart(members, began, target),
+            true => problems_with_leader(members, began, target),
             false => silent(members, began),
         }
     }
@@ -75,7 +75,7 @@ impl View {
     /// Whether the nodes after the `first` ones are ready, and each group that has a leader follows a single one.
     pub(crate) fn are_groups_settled(&self, first: usize) -> bool {
         let has_role = |view: &NodeView| {
-            view.said
+            view.last_status
                 .is_some_and(|(status, _)| status.role != Role::Candidate)
         };
         let is_settled = |view: &View| {
@@ -95,11 +95,15 @@ pub(crate) type Target = (u64, Version);
 
 /// Why the nodes have not converged, according to their statuses since `began`. `target` belongs to the
 /// latest leader. Later commits, such as session expirations, need not have reached every node.
-fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec<String> {
-    let said = |view: &NodeView| view.said.filter(|(_, at)| *at >= began).map(|(status, _)| status);
-    let leads = |view: &&NodeView| said(view).is_some_and(|status| status.role == Role::Leader);
+fn problems_with_leader(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec<String> {
+    let reported = |view: &NodeView| {
+        view.last_status
+            .filter(|(_, at)| *at >= began)
+            .map(|(status, _)| status)
+    };
+    let leads = |view: &&NodeView| reported(view).is_some_and(|status| status.role == Role::Leader);
     let leaders: Vec<&NodeView> = nodes.iter().filter(leads).collect();
-    let Some(leader) = leaders.first().and_then(|view| said(view)) else {
+    let Some(leader) = leaders.first().and_then(|view| reported(view)) else {
         return vec!["no node was leader".to_owned()];
     };
     if leaders.len() > 1 {
@@ -112,7 +116,7 @@ fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec
     };
     let problem = |view: &NodeView| {
         let name = &view.name;
-        match said(view) {
+        match reported(view) {
             None => Some(format!("{name} did not respond to the status request")),
             Some(status) if status.role == Role::Candidate => Some(format!("{name} had no leader")),
             Some(status) if status.term > leader.term => {
@@ -134,8 +138,10 @@ fn apart(nodes: &[NodeView], began: Instant, target: &mut Option<Target>) -> Vec
 /// One sentence for each node that has not responded since `began`. A leaderless system has no other
 /// convergence condition.
 fn silent(nodes: &[NodeView], began: Instant) -> Vec<String> {
-    let answered = |view: &NodeView| view.said.is_some_and(|(_, at)| at >= began);
-    let silent = nodes.iter().filter(|view| !view.is_optional && !answered(view));
+    let has_responded = |view: &NodeView| view.last_status.is_some_and(|(_, at)| at >= began);
+    let silent = nodes
+        .iter()
+        .filter(|view| !view.is_optional && !has_responded(view));
     silent
         .map(|view| format!("{} did not respond", view.name))
         .collect()
@@ -151,9 +157,9 @@ mod tests {
     use super::*;
 
     /// Records the role, the term and the applied version of each node.
-    fn note(view: &View, said: &[Option<(Role, u64, u64)>]) {
-        for (index, said) in said.iter().enumerate() {
-            let status = said.map(|(role, term, applied)| NodeStatus {
+    fn note(view: &View, reported: &[Option<(Role, u64, u64)>]) {
+        for (index, reported) in reported.iter().enumerate() {
+            let status = reported.map(|(role, term, applied)| NodeStatus {
                 role,
                 term,
                 leader: None,
@@ -175,14 +181,14 @@ mod tests {
     }
 
     /// The convergence problems of nodes with these statuses.
-    fn problems(said: &[Option<(Role, u64, u64)>]) -> Vec<String> {
-        let (view, began) = (view(said.len()), Instant::now());
-        note(&view, said);
-        apart(&view.nodes(), began, &mut None)
+    fn problems(reported: &[Option<(Role, u64, u64)>]) -> Vec<String> {
+        let (view, began) = (view(reported.len()), Instant::now());
+        note(&view, reported);
+        problems_with_leader(&view.nodes(), began, &mut None)
     }
 
     #[test]
-    fn nodes_have_come_together_when_all_have_what_the_leader_had() {
+    fn nodes_converge_when_all_have_applied_the_leaders_commits() {
         let leader = Some((Role::Leader, 3, 9));
         let whole = [
             leader,
@@ -207,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_does_not_know_that_it_was_deposed_keeps_them_apart() {
+    fn a_stale_leader_prevents_convergence() {
         let (deposed, leader) = (Some((Role::Leader, 2, 9)), Some((Role::Leader, 3, 9)));
         assert_eq!(
             problems(&[deposed, leader, Some((Role::Follower, 3, 9))]),
@@ -220,18 +226,18 @@ mod tests {
     }
 
     #[test]
-    fn what_a_newer_leader_has_committed_counts() {
+    fn a_newer_leader_sets_a_new_target() {
         let (view, began) = (view(2), Instant::now());
         let mut target = None;
         note(&view, &[Some((Role::Leader, 2, 5)), None]);
         assert_eq!(
-            apart(&view.nodes(), began, &mut target),
+            problems_with_leader(&view.nodes(), began, &mut target),
             ["n2 did not respond to the status request"]
         );
         let follower = Some((Role::Follower, 2, 5));
         note(&view, &[follower, Some((Role::Leader, 3, 9))]);
         assert_eq!(
-            apart(&view.nodes(), began, &mut target),
+            problems_with_leader(&view.nodes(), began, &mut target),
             ["n1 lacked committed writes"]
         );
         // Its later commits need not have reached every node.
@@ -239,11 +245,11 @@ mod tests {
             &view,
             &[Some((Role::Follower, 3, 9)), Some((Role::Leader, 3, 12))],
         );
-        assert_eq!(apart(&view.nodes(), began, &mut target), [""; 0]);
+        assert_eq!(problems_with_leader(&view.nodes(), began, &mut target), [""; 0]);
     }
 
     #[test]
-    fn nodes_without_a_leader_need_only_answer() {
+    fn leaderless_nodes_only_need_to_respond() {
         let (view, began) = (view(2), Instant::now());
         note(&view, &[Some((Role::Follower, 1, 9)), None]);
         assert_eq!(silent(&view.nodes(), began), ["n2 did not respond"]);
@@ -253,24 +259,24 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_again_waits_for_the_same_writes() {
+    async fn a_repeated_wait_keeps_its_target() {
         let view = view(2);
-        let apart = async |mut target, within| {
+        let problems_after = async |mut target, within| {
             // The load continues, so the follower always lags.
             let (leader, follower) = (Some((Role::Leader, 3, 1300)), Some((Role::Follower, 3, 900)));
-            let said = async {
+            let reporting = async {
                 loop {
                     note(&view, &[leader, follower]);
                     time::sleep(POLL / 4).await;
                 }
             };
             tokio::select! {
-                apart = view.converge(2, within, &mut target) => apart,
-                () = said => unreachable!("it goes on for ever"),
+                problems = view.converge(2, within, &mut target) => problems,
+                () = reporting => unreachable!("it goes on for ever"),
             }
         };
         let before = Some((3, Version(900)));
-        assert_eq!(apart(before, Duration::from_secs(10)).await, [""; 0]);
-        assert_ne!(apart(None, 3 * POLL).await, [""; 0]);
+        assert_eq!(problems_after(before, Duration::from_secs(10)).await, [""; 0]);
+        assert_ne!(problems_after(None, 3 * POLL).await, [""; 0]);
     }
 }

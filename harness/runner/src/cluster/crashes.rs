@@ -68,7 +68,7 @@ impl Symptoms {
         let responding = all
             .iter()
             .zip(statuses.iter())
-            .filter(|(_, node)| node.said.is_some());
+            .filter(|(_, node)| node.last_status.is_some());
         let harmless: Vec<String> = responding
             .flat_map(|(it, _)| &it.exited)
             .map(|exited| exited.name.clone())
@@ -112,23 +112,23 @@ impl Symptoms {
 /// Summarizes the crashes in one sentence, with the panic or the last log line of each. Nodes that crashed in
 /// the same way are grouped.
 pub(crate) fn in_short(ended: &[EndedNode]) -> String {
-    let mut told: Vec<(String, Vec<&str>)> = Vec::new();
+    let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
     for node in ended {
         let last = reason_for_exit(&node.last_lines);
         let last = last.map_or(", and logged nothing".to_owned(), |line| format!(": {line}"));
         let like = node.how.trim_start_matches(&node.node).to_owned() + &last;
-        match told.iter_mut().find(|(known, _)| *known == like) {
+        match groups.iter_mut().find(|(known, _)| *known == like) {
             Some((_, nodes)) => nodes.push(&node.node),
-            None => told.push((like, vec![&node.node])),
+            None => groups.push((like, vec![&node.node])),
         }
     }
-    let told = told.iter().map(|(how, nodes)| match &nodes[..] {
+    let groups = groups.iter().map(|(how, nodes)| match &nodes[..] {
         [first, others @ ..] if !others.is_empty() => {
             format!("{first}{how}; so did {}", others.join(" and "))
         }
         nodes => format!("{}{how}", nodes.concat()),
     });
-    told.collect::<Vec<_>>().join("; ")
+    groups.collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nodes_that_ended_alike_are_told_together() {
+    fn identical_crashes_are_grouped() {
         let node = |node: &str, status: u8, line: Option<&str>| EndedNode {
             node: node.to_owned(),
             how: format!("{node} exited with status {status}"),

@@ -32,12 +32,12 @@ impl Strain {
     ///
     /// # Errors
     /// If the kernel does not report how long a process has waited.
-    pub(crate) fn begin(nodes: &dyn Nodes, folder: &Path) -> io::Result<Self> {
+    pub(crate) fn begin(nodes: &dyn Nodes, directory: &Path) -> io::Result<Self> {
         let waited = running(nodes).into_iter().map(|(_, pid)| Ok((pid, waited(pid)?)));
         Ok(Self {
             began: Instant::now(),
             waited: waited.collect::<io::Result<_>>()?,
-            probe: folder.join("sync-probe"),
+            probe: directory.join("sync-probe"),
             slowest_sync: Duration::ZERO,
         })
     }
@@ -145,7 +145,7 @@ mod tests {
     /// With more runnable threads than CPUs, some must wait.
     #[test]
     #[ignore = "needs scheduler statistics in /proc; run make test-systems"]
-    fn threads_that_crowd_each_other_out_are_seen_to_wait() {
+    fn cpu_contention_is_measured_as_wait_time() {
         let me = std::process::id();
         let before = waited(me).unwrap();
         let is_over = AtomicBool::new(false);

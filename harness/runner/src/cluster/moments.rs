@@ -38,13 +38,13 @@ impl Moments for View {
         let fresh = self.fresh(since);
         let leader = fresh
             .iter()
-            .filter(|said| said.status.role == Role::Leader)
-            .max_by_key(|said| said.status.term);
-        let brought = |what: CatchUp| fresh.iter().find(move |said| said.status.catch_up == what);
+            .filter(|report| report.status.role == Role::Leader)
+            .max_by_key(|report| report.status.term);
+        let receiving = |what: CatchUp| fresh.iter().find(move |report| report.status.catch_up == what);
         match moment {
             Moment::AfterElection | Moment::AfterSynchronization => None,
             Moment::BeforeCommit => {
-                let Said { name, status, .. } = leader?;
+                let RecentStatus { name, status, .. } = leader?;
                 let open = status
                     .last
                     .0
@@ -53,20 +53,21 @@ impl Moments for View {
                 Some(format!("{name} was leader with {open} uncommitted writes"))
             }
             Moment::DuringSnapshot => {
-                brought(CatchUp::Snapshot).map(|said| format!("{} was receiving a snapshot", said.name))
+                receiving(CatchUp::Snapshot).map(|report| format!("{} was receiving a snapshot", report.name))
             }
             Moment::DuringSynchronization => {
-                if let Some(said) = brought(CatchUp::Snapshot).or(brought(CatchUp::History)) {
+                if let Some(report) = receiving(CatchUp::Snapshot).or(receiving(CatchUp::History)) {
                     return Some(format!(
                         "{} was receiving a {}",
-                        said.name,
-                        said.status.catch_up.name()
+                        report.name,
+                        report.status.catch_up.name()
                     ));
                 }
                 let committed = leader?.status.committed.0;
-                let behind =
-                    |said: &&Said| said.gains && committed.saturating_sub(said.status.last.0) >= LAG_MIN;
-                let Said { name, status, .. } = fresh.iter().find(behind)?;
+                let behind = |report: &&RecentStatus| {
+                    report.log_grew && committed.saturating_sub(report.status.last.0) >= LAG_MIN
+                };
+                let RecentStatus { name, status, .. } = fresh.iter().find(behind)?;
                 let lag = committed - status.last.0;
                 Some(format!(
                     "{name} lacked {lag} committed writes, and was catching up"
@@ -85,25 +86,25 @@ impl Moments for View {
 }
 
 /// A recent status of a node.
-struct Said {
+struct RecentStatus {
     name: String,
     status: NodeStatus,
-    gains: bool,
+    log_grew: bool,
 }
 
 impl View {
     /// The statuses that were received after `since` and are still current.
-    fn fresh(&self, since: Instant) -> Vec<Said> {
+    fn fresh(&self, since: Instant) -> Vec<RecentStatus> {
         let nodes = self.nodes();
-        let said = nodes.iter().filter_map(|view| {
-            let (status, at) = view.said?;
-            (at >= since && at.elapsed() <= FRESH).then(|| Said {
+        let reports = nodes.iter().filter_map(|view| {
+            let (status, at) = view.last_status?;
+            (at >= since && at.elapsed() <= FRESH).then(|| RecentStatus {
                 name: view.name.clone(),
                 status,
-                gains: view.gains,
+                log_grew: view.log_grew,
             })
         });
-        said.collect()
+        reports.collect()
     }
 }
 
@@ -128,11 +129,11 @@ mod tests {
         }
     }
 
-    fn seen(said: &[NodeStatus]) -> Vec<Moment> {
-        let names: Vec<String> = (1..=said.len()).map(|n| format!("n{n}")).collect();
+    fn seen(statuses: &[NodeStatus]) -> Vec<Moment> {
+        let names: Vec<String> = (1..=statuses.len()).map(|n| format!("n{n}")).collect();
         let view = View::new(&names, true);
         let since = Instant::now();
-        for (index, status) in said.iter().enumerate() {
+        for (index, status) in statuses.iter().enumerate() {
             let before = NodeStatus {
                 last: Version(status.last.0 - 1),
                 ..*status
@@ -145,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_known_by_what_the_nodes_say() {
+    fn triggers_are_detected_from_node_statuses() {
         use Moment::{BeforeCommit, DuringSnapshot, DuringSynchronization};
         let leader = |committed| status(Role::Leader, committed, 500, CatchUp::None);
         let follower = |last, catch_up| status(Role::Follower, 1, last, catch_up);
@@ -180,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_came_since_then_counts() {
+    fn only_events_after_the_start_of_the_wait_count() {
         let view = View::new(&["n1".to_owned()], true);
         let before = Instant::now();
         view.lead(0, 7);

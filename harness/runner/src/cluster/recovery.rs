@@ -109,13 +109,13 @@ pub(crate) async fn recover(
     limits: Limits,
 ) -> Recovery {
     let (began, mut target) = (Instant::now(), None);
-    let apart = view.converge(members, limits.timeout, &mut target).await;
-    if apart.is_empty() {
+    let problems = view.converge(members, limits.timeout, &mut target).await;
+    if problems.is_empty() {
         return Recovery::default();
     }
     let late = format!(
         "the cluster did not recover in time: {}",
-        describe(&apart, limits.timeout)
+        describe(&problems, limits.timeout)
     );
     let undecided = |reason: Option<String>| Recovery {
         doubts: [late.clone()].into_iter().chain(reason).collect(),
@@ -131,8 +131,8 @@ pub(crate) async fn recover(
     if !has_exact_status(system) && view.fell_silent.load(Ordering::Relaxed) {
         return doubted((silence(view, cluster).await, true));
     }
-    if let Some(doubt) = doubt(view, cluster, system).await {
-        return doubted(doubt);
+    if let Some(reason) = inconclusive_reason(view, cluster, system).await {
+        return doubted(reason);
     }
     // The load of other machines, and the network between here and there, are unknown.
     if !is_certain() || !cluster.kind.is_sandboxed {
@@ -143,11 +143,11 @@ pub(crate) async fn recover(
         Err(error) => return undecided(Some(unwatched(&error))),
     };
     loop {
-        let apart = view.converge(members, PROBE_INTERVAL, &mut target).await;
-        if apart.is_empty() && limits.may_be_late {
+        let problems = view.converge(members, PROBE_INTERVAL, &mut target).await;
+        if problems.is_empty() && limits.may_be_late {
             return Recovery::default();
         }
-        if apart.is_empty() {
+        if problems.is_empty() {
             return undecided(None);
         }
         // The disk may block the probe for some time, which must not block the clients.
@@ -159,8 +159,8 @@ pub(crate) async fn recover(
         if began.elapsed() < limits.total {
             continue;
         }
-        if let Some(doubt) = doubt(view, cluster, system).await {
-            return doubted(doubt);
+        if let Some(reason) = inconclusive_reason(view, cluster, system).await {
+            return doubted(reason);
         }
         if limits.recovery_time != Some(limits.total) || !is_certain() {
             return undecided(Some(format!(
@@ -174,7 +174,7 @@ pub(crate) async fn recover(
                 ..undecided(Some(format!("the host may be overloaded: {excuse}")))
             },
             None => Recovery {
-                failure: Some(describe(&apart, limits.total)),
+                failure: Some(describe(&problems, limits.total)),
                 ..undecided(None)
             },
         };
@@ -183,7 +183,7 @@ pub(crate) async fn recover(
 
 /// A node that rejects the driver, for example its login, is running, and may well serve other clients. So may a leader that is too slow
 /// for the regular status requests. The second value is set for a rejection.
-async fn doubt(view: &View, cluster: &Cluster, system: &dyn System) -> Option<(String, bool)> {
+async fn inconclusive_reason(view: &View, cluster: &Cluster, system: &dyn System) -> Option<(String, bool)> {
     for at in cluster.initial_members() {
         let limit = PROBE_INTERVAL.max(2 * view.status_timeout(at));
         match ask(cluster.driver(), view.has_leader, *at, limit).await {

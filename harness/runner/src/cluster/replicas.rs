@@ -19,7 +19,7 @@ const VERSIONS_MAX: usize = 100_000;
 #[derive(Debug, Default)]
 pub(crate) struct Digests {
     /// The first digest of each version, and the node that reported it.
-    told: BTreeMap<Version, (String, Digest)>,
+    by_version: BTreeMap<Version, (String, Digest)>,
     /// How many digests were compared with that of another node.
     pub(super) compared: u64,
     /// A sentence that describes the first mismatch.
@@ -30,7 +30,7 @@ impl Digests {
     /// Records the digest of the state of `node` at `version`.
     pub(super) fn note(&mut self, node: &str, version: Version, digest: Digest) {
         let (first, known) = self
-            .told
+            .by_version
             .entry(version)
             .or_insert_with(|| (node.to_owned(), digest));
         self.compared += u64::from(first != node);
@@ -46,8 +46,8 @@ impl Digests {
                 ),
             });
         }
-        if self.told.len() > VERSIONS_MAX {
-            self.told.pop_first();
+        if self.by_version.len() > VERSIONS_MAX {
+            self.by_version.pop_first();
         }
     }
 }
@@ -124,9 +124,9 @@ impl LastReads {
 mod tests {
     use super::*;
 
-    fn noted(told: &[(&str, u64, u64)]) -> (u64, Option<String>) {
+    fn noted(reports: &[(&str, u64, u64)]) -> (u64, Option<String>) {
         let mut digests = Digests::default();
-        for (node, version, digest) in told {
+        for (node, version, digest) in reports {
             digests.note(node, Version(*version), Digest(*digest));
         }
         (digests.compared, digests.difference)
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_holds_something_else_after_a_restart_differs_from_itself() {
+    fn a_digest_that_changes_after_a_restart_is_a_mismatch() {
         let (compared, difference) = noted(&[("n1", 5, 1), ("n1", 5, 2)]);
         assert_eq!(compared, 0);
         assert!(
@@ -160,8 +160,8 @@ mod tests {
     fn digests_of_old_versions_are_forgotten() {
         let mut digests = Digests::default();
         (0..=VERSIONS_MAX as u64).for_each(|version| digests.note("n1", Version(version), Digest(0)));
-        assert_eq!(digests.told.len(), VERSIONS_MAX);
-        assert!(!digests.told.contains_key(&Version(0)));
+        assert_eq!(digests.by_version.len(), VERSIONS_MAX);
+        assert!(!digests.by_version.contains_key(&Version(0)));
     }
 
     fn read(node: &str, value: Option<i64>, version: u64) -> LastRead {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_may_lag_behind_is_not_accused() {
+    fn possible_lag_is_not_divergence() {
         let reads = [
             read("n1", Some(7), 9),
             read("n2", Some(5), 4),
@@ -196,10 +196,10 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_do_not_say_how_far_they_are_are_not_taken_to_be_equally_far() {
+    fn nodes_that_report_no_progress_are_not_assumed_to_be_in_sync() {
         let reads = [read("n1", Some(7), 9), read("n2", Some(5), 4)];
-        for said in [0, 1] {
-            assert_eq!(compare(&reads, Some(Version(said))), Comparison::default());
+        for applied in [0, 1] {
+            assert_eq!(compare(&reads, Some(Version(applied))), Comparison::default());
         }
     }
 

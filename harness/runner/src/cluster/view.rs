@@ -63,18 +63,18 @@ pub(crate) struct View {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeView {
     pub(crate) name: String,
-    standing: Standing,
+    observed: ObservedState,
     term: u64,
     /// Its state and term before its role became unknown. Returning to them is not an election.
-    last_known: (Standing, u64),
+    last_known: (ObservedState, u64),
     /// When its state or term last changed.
     since: Instant,
     /// The time of the last poll that found its state unchanged, on the history's clock.
-    still_ns: Option<u64>,
+    unchanged_ns: Option<u64>,
     /// Its latest status and when that was received, or `None` if the last poll returned no status.
-    pub(crate) said: Option<(NodeStatus, Instant)>,
+    pub(crate) last_status: Option<(NodeStatus, Instant)>,
     /// Whether its log grew between the last two polls.
-    pub(crate) gains: bool,
+    pub(crate) log_grew: bool,
     /// Whether it has lagged behind the leader or missed a status request, and has not caught up since.
     is_behind: bool,
     /// Whether the cluster counts as converged without it.
@@ -92,8 +92,8 @@ pub(crate) struct NodeView {
 
 /// The latest status of the leader with the highest term.
 fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
-    let said = nodes.iter().filter_map(|view| view.said);
-    let leaders = said
+    let statuses = nodes.iter().filter_map(|view| view.last_status);
+    let leaders = statuses
         .map(|(status, _)| status)
         .filter(|status| status.role == Role::Leader);
     leaders.max_by_key(|status| status.term)
@@ -101,7 +101,7 @@ fn latest_leader(nodes: &[NodeView]) -> Option<NodeStatus> {
 
 impl NodeView {
     /// Records whether the node lags behind the leader, or has just caught up.
-    fn follow_up(&mut self, status: Option<&NodeStatus>, leader: Option<&NodeStatus>) {
+    fn track_lag(&mut self, status: Option<&NodeStatus>, leader: Option<&NodeStatus>) {
         let (Some(status), Some(leader)) = (status, leader) else {
             self.is_behind |= status.is_none();
             return;
@@ -118,7 +118,7 @@ impl NodeView {
 
 /// The state of a node, as the harness observes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum ObservedState {
     Unknown,
     Down,
     Paused,
@@ -127,7 +127,7 @@ enum Standing {
     Role(Role),
 }
 
-impl Standing {
+impl ObservedState {
     fn name(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -149,13 +149,13 @@ impl View {
     pub(crate) fn with_groups(names: &[String], has_leader: bool, groups: Vec<GroupView>) -> Arc<Self> {
         let fresh = |name: &String| NodeView {
             name: name.clone(),
-            standing: Standing::Unknown,
+            observed: ObservedState::Unknown,
             term: 0,
-            last_known: (Standing::Unknown, 0),
+            last_known: (ObservedState::Unknown, 0),
             since: Instant::now(),
-            still_ns: None,
-            said: None,
-            gains: false,
+            unchanged_ns: None,
+            last_status: None,
+            log_grew: false,
             is_behind: false,
             is_optional: false,
             caught_up: None,
@@ -203,7 +203,7 @@ impl View {
     /// The nodes that consider themselves leaders, in the order of their terms.
     #[must_use]
     pub(crate) fn primaries(&self) -> Vec<Node> {
-        let leads = |view: &NodeView| view.standing == Standing::Role(Role::Leader);
+        let leads = |view: &NodeView| view.observed == ObservedState::Role(Role::Leader);
         let nodes = self.nodes();
         let leading = (1..).zip(nodes.iter()).filter(|(_, view)| leads(view));
         let mut leading: Vec<(u64, u16)> = leading.map(|(number, view)| (view.term, number)).collect();
@@ -213,10 +213,10 @@ impl View {
 
     /// Whether a node is a leader; none if it reports no settled role, or the system has no leader.
     pub(crate) fn is_leader(&self, index: usize) -> Option<bool> {
-        match self.nodes()[index].standing {
+        match self.nodes()[index].observed {
             _ if !self.has_leader => None,
-            Standing::Role(Role::Leader) => Some(true),
-            Standing::Role(Role::Follower | Role::Observer) => Some(false),
+            ObservedState::Role(Role::Leader) => Some(true),
+            ObservedState::Role(Role::Follower | Role::Observer) => Some(false),
             _ => None,
         }
     }
@@ -232,7 +232,7 @@ impl View {
         let nodes = self.nodes();
         let statuses = (1..)
             .zip(nodes.iter())
-            .filter_map(|(number, view)| Some((Node(number), view.said?.0)));
+            .filter_map(|(number, view)| Some((Node(number), view.last_status?.0)));
         let leading = statuses.filter(|(_, status)| status.role == Role::Leader);
         let mut leaders: Vec<(Node, u64)> = leading.map(|(node, status)| (node, status.term)).collect();
         leaders.sort_by_key(|(_, term)| *term);
@@ -242,7 +242,7 @@ impl View {
     /// The names and terms of the nodes that consider themselves leaders.
     #[must_use]
     pub(crate) fn leaders(&self) -> Vec<(String, u64)> {
-        let leads = |view: &&NodeView| view.standing == Standing::Role(Role::Leader);
+        let leads = |view: &&NodeView| view.observed == ObservedState::Role(Role::Leader);
         self.nodes()
             .iter()
             .filter(leads)
@@ -262,12 +262,12 @@ impl View {
     /// Whether a node has responded to no status request for this long.
     pub(crate) fn has_been_silent(&self, node: Node, duration: Duration) -> bool {
         let view = &self.nodes()[node.index()];
-        view.said.is_none() && view.since.elapsed() >= duration
+        view.last_status.is_none() && view.since.elapsed() >= duration
     }
 
     /// Whether no node responded to its last status request.
     pub(crate) fn is_silent(&self) -> bool {
-        self.nodes().iter().all(|view| view.said.is_none())
+        self.nodes().iter().all(|view| view.last_status.is_none())
     }
 
     /// Waits until there is a leader or, in a leaderless system, until all nodes have responded.
@@ -276,7 +276,7 @@ impl View {
             while self
                 .nodes()
                 .iter()
-                .any(|view| view.said.is_none() && !view.is_outside)
+                .any(|view| view.last_status.is_none() && !view.is_outside)
             {
                 time::sleep(real(POLL_INTERVAL_AT_START)).await;
             }
@@ -292,19 +292,24 @@ impl View {
     }
 
     /// Records the state of a node. Returns its name, state and term if either of the last two changed.
-    fn update(&self, index: usize, standing: Standing, term: Option<u64>) -> Option<(String, Standing, u64)> {
+    fn update(
+        &self,
+        index: usize,
+        observed: ObservedState,
+        term: Option<u64>,
+    ) -> Option<(String, ObservedState, u64)> {
         let (changed, is_new) = {
             let view = &mut self.nodes()[index];
             let term = term.unwrap_or(view.term);
-            if (view.standing, view.term) == (standing, term) {
+            if (view.observed, view.term) == (observed, term) {
                 return None;
             }
-            (view.standing, view.term, view.since) = (standing, term, Instant::now());
-            let is_new = standing != Standing::Unknown
-                && std::mem::replace(&mut view.last_known, (standing, term)) != (standing, term);
-            ((view.name.clone(), standing, term), is_new)
+            (view.observed, view.term, view.since) = (observed, term, Instant::now());
+            let is_new = observed != ObservedState::Unknown
+                && std::mem::replace(&mut view.last_known, (observed, term)) != (observed, term);
+            ((view.name.clone(), observed, term), is_new)
         };
-        if standing == Standing::Role(Role::Leader) {
+        if observed == ObservedState::Role(Role::Leader) {
             let (name, _, term) = &changed;
             if is_new {
                 *self.elected.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -316,10 +321,12 @@ impl View {
     }
 
     /// The event for the last poll that found the node unchanged, unless it was already taken.
-    fn take_still(&self, index: usize) -> Option<NemesisEvent> {
+    fn take_unchanged(&self, index: usize) -> Option<NemesisEvent> {
         let view = &mut self.nodes()[index];
         let node = view.name.clone();
-        view.still_ns.take().map(|time| NemesisEvent::Seen { time, node })
+        view.unchanged_ns
+            .take()
+            .map(|time| NemesisEvent::Seen { time, node })
     }
 
     /// The same for all nodes, at the end of a run.
@@ -327,7 +334,7 @@ impl View {
         let count = self.nodes().len();
         let of_groups = self.groups.iter().flat_map(|group| group.view.take_all_still());
         (0..count)
-            .filter_map(|index| self.take_still(index))
+            .filter_map(|index| self.take_unchanged(index))
             .chain(of_groups)
             .collect()
     }
@@ -345,7 +352,7 @@ impl View {
     /// Records that a node is the leader.
     #[cfg(test)]
     pub(crate) fn lead(&self, index: usize, term: u64) {
-        self.update(index, Standing::Role(Role::Leader), Some(term));
+        self.update(index, ObservedState::Role(Role::Leader), Some(term));
     }
 
     /// Records the result of a status request.
@@ -356,21 +363,21 @@ impl View {
         if let Some(status) = &status {
             self.note_digest(&view.name, status);
         }
-        view.follow_up(status.as_ref(), leader.as_ref());
-        view.gains = match (&view.said, &status) {
+        view.track_lag(status.as_ref(), leader.as_ref());
+        view.log_grew = match (&view.last_status, &status) {
             (Some((before, _)), Some(now)) => now.last > before.last,
             _ => false,
         };
         view.in_doubt_ms = view.in_doubt_ms.max(status.and_then(|status| status.in_doubt_ms));
-        view.said = status.map(|status| (status, Instant::now()));
+        view.last_status = status.map(|status| (status, Instant::now()));
     }
 
     /// The longest time in milliseconds for which an in-doubt transaction held its locks, and the node, if
     /// the system reports that.
     pub(crate) fn longest_in_doubt(&self) -> Option<(u64, String)> {
         let nodes = self.nodes();
-        let told = nodes.iter().filter_map(|view| Some((view.in_doubt_ms?, view)));
-        let (ms, view) = told.max_by_key(|(ms, _)| *ms)?;
+        let reported = nodes.iter().filter_map(|view| Some((view.in_doubt_ms?, view)));
+        let (ms, view) = reported.max_by_key(|(ms, _)| *ms)?;
         Some((ms, view.name.clone()))
     }
 
@@ -431,36 +438,38 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
     let Watched { at, view, index, .. } = &node;
     let index = *index;
     loop {
-        let asked_ns = clock.now_ns();
+        let polled_ns = clock.now_ns();
         let (found, status) = match view.is_outside(index) {
-            true => (Some((Standing::Down, None)), None),
-            false => look(Arc::clone(&cluster), &node).await,
+            true => (Some((ObservedState::Down, None)), None),
+            false => observe(Arc::clone(&cluster), &node).await,
         };
         view.note(index, status);
         // The role of a node that runs but does not respond is unknown.
-        let (standing, term) = found.unwrap_or((Standing::Unknown, None));
+        let (observed, term) = found.unwrap_or((ObservedState::Unknown, None));
         let before = view.nodes()[index].last_known;
 
-        match (view.update(index, standing, term), &node.log) {
+        match (view.update(index, observed, term), &node.log) {
             (_, None) => {}
-            (None, _) => view.nodes()[index].still_ns = Some(asked_ns),
-            (Some((name, standing, term)), Some(log)) => {
-                if let Standing::Role(role) = standing
-                    && before != (standing, term)
+            (None, _) => view.nodes()[index].unchanged_ns = Some(polled_ns),
+            (Some((name, observed, term)), Some(log)) => {
+                if let ObservedState::Role(role) = observed
+                    && before != (observed, term)
                 {
                     cluster.network().events().role(node_of(at), role.name());
                 }
-                if let Some(still) = view.take_still(index) {
-                    log.write(&still);
+                if let Some(unchanged) = view.take_unchanged(index) {
+                    log.write(&unchanged);
                 }
-                let told = match standing {
-                    Standing::Role(_) if !view.has_leader || node.driver.is_none() => Standing::Unknown,
-                    told => told,
+                let reported = match observed {
+                    ObservedState::Role(_) if !view.has_leader || node.driver.is_none() => {
+                        ObservedState::Unknown
+                    }
+                    reported => reported,
                 };
                 log.write(&NemesisEvent::Node {
                     time: clock.now_ns(),
                     node: name,
-                    role: told.name().to_owned(),
+                    role: reported.name().to_owned(),
                     term,
                 });
             }
@@ -470,7 +479,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
     }
 }
 
-type Found = (Standing, Option<u64>);
+type Observation = (ObservedState, Option<u64>);
 
 /// Requests the status of a node. In a leaderless system, that only checks that it responds.
 pub(crate) async fn ask(
@@ -487,7 +496,7 @@ pub(crate) async fn ask(
 
 /// The state of a node, which is `None` if it runs but reported no status, and that status. A removed node
 /// gets no status request.
-async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<NodeStatus>) {
+async fn observe(cluster: Arc<Cluster>, node: &Watched) -> (Option<Observation>, Option<NodeStatus>) {
     let (at, view, index) = (node.at, &node.view, node.index);
     let is_removed = view.nodes()[index].is_removed;
     let poll = async |driver| {
@@ -504,11 +513,11 @@ async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<N
         if status.role == Role::Leader && driver.routes_requests() && cluster.with_clients().contains(&at) {
             cluster.network().record_clients_at(node_of(&at));
         }
-        let standing = match status.in_doubt_ms {
-            Some(BLOCKED_MS..) => Standing::Blocked,
-            _ => Standing::Role(status.role),
+        let observed = match status.in_doubt_ms {
+            Some(BLOCKED_MS..) => ObservedState::Blocked,
+            _ => ObservedState::Role(status.role),
         };
-        return (Some((standing, Some(status.term))), Some(status));
+        return (Some((observed, Some(status.term))), Some(status));
     }
     // A fault may hold the lock on the processes for some time, which must not block the clients.
     let state = spawn_blocking(move || cluster.processes().state(node_of(&at)));
@@ -518,10 +527,10 @@ async fn look(cluster: Arc<Cluster>, node: &Watched) -> (Option<Found>, Option<N
             if node.driver.is_none() && supervisor::pending(at.id).is_none() =>
         {
             let status = NodeStatus::new(Role::Observer, 0).at(u64::MAX);
-            return (Some((Standing::Role(Role::Observer), None)), Some(status));
+            return (Some((ObservedState::Role(Role::Observer), None)), Some(status));
         }
-        Ok(Ok(NodeState::Paused { .. })) => Some((Standing::Paused, None)),
-        Ok(Ok(NodeState::Down | NodeState::Died(_))) => Some((Standing::Down, None)),
+        Ok(Ok(NodeState::Paused { .. })) => Some((ObservedState::Paused, None)),
+        Ok(Ok(NodeState::Down | NodeState::Died(_))) => Some((ObservedState::Down, None)),
         Ok(Ok(NodeState::Running { .. }) | Err(_)) | Err(_) => None,
     };
     (found, None)
@@ -538,41 +547,50 @@ mod tests {
     #[test]
     fn two_leaders_are_both_primaries() {
         let view = view();
-        view.update(0, Standing::Role(Role::Leader), Some(3));
-        view.update(2, Standing::Role(Role::Leader), Some(2));
+        view.update(0, ObservedState::Role(Role::Leader), Some(3));
+        view.update(2, ObservedState::Role(Role::Leader), Some(2));
         assert_eq!(view.primaries(), [Node(3), Node(1)]);
         assert_eq!(view.latest_leader(), Some(Node(1)));
         assert_eq!(view.leaders(), [("n1".to_owned(), 3), ("n3".to_owned(), 2)]);
     }
 
     #[test]
-    fn a_node_that_is_down_or_paused_leads_no_more_but_keeps_its_term() {
+    fn a_down_or_paused_node_loses_leadership_but_keeps_its_term() {
         let view = view();
-        view.update(0, Standing::Role(Role::Leader), Some(2));
+        view.update(0, ObservedState::Role(Role::Leader), Some(2));
         assert_eq!(
-            view.update(0, Standing::Down, None),
-            Some(("n1".to_owned(), Standing::Down, 2))
+            view.update(0, ObservedState::Down, None),
+            Some(("n1".to_owned(), ObservedState::Down, 2))
         );
         assert!(view.primaries().is_empty());
     }
 
     #[test]
-    fn only_changes_are_news() {
+    fn only_changes_are_reported() {
         let view = view();
-        assert!(view.update(1, Standing::Role(Role::Follower), Some(1)).is_some());
-        assert!(view.update(1, Standing::Role(Role::Follower), Some(1)).is_none());
-        assert!(view.update(1, Standing::Role(Role::Follower), Some(2)).is_some());
+        assert!(
+            view.update(1, ObservedState::Role(Role::Follower), Some(1))
+                .is_some()
+        );
+        assert!(
+            view.update(1, ObservedState::Role(Role::Follower), Some(1))
+                .is_none()
+        );
+        assert!(
+            view.update(1, ObservedState::Role(Role::Follower), Some(2))
+                .is_some()
+        );
     }
 
     #[tokio::test]
-    async fn whoever_waits_for_a_leader_is_woken() {
+    async fn an_election_wakes_the_tasks_that_wait_for_a_leader() {
         let view = view();
         let waiting = tokio::spawn({
             let view = Arc::clone(&view);
             async move { view.ready().await }
         });
         tokio::task::yield_now().await;
-        view.update(1, Standing::Role(Role::Leader), Some(1));
+        view.update(1, ObservedState::Role(Role::Leader), Some(1));
         waiting.await.unwrap();
     }
 }

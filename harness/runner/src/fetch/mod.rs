@@ -101,22 +101,22 @@ pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Optio
 
 /// The same, given the output of the version command.
 pub(crate) fn checked_version(system: &dyn System, output: Option<&str>) -> Result<Option<String>> {
-    let told = reported_version(system, output);
-    let (Some(released), Some(other)) = (system.properties().release, &told) else {
-        return Ok(told);
+    let reported = reported_version(system, output);
+    let (Some(released), Some(other)) = (system.properties().release, &reported) else {
+        return Ok(reported);
     };
     if other == released.release.version {
-        return Ok(told);
+        return Ok(reported);
     }
-    let (name, folder) = (system.name(), released.folder.display());
+    let (name, directory) = (system.name(), released.folder.display());
     Err(match released.is_there() {
         true => Failure::Host {
             problem: format!("the download of {name} reports version {other}"),
-            mend: Some(format!("rm -r {folder}")),
+            mend: Some(format!("rm -r {directory}")),
         },
         false => Failure::Host {
             problem: format!(
-                "the sandbox hides {folder}, which holds {name}, and the installed version is {other}"
+                "the sandbox hides {directory}, which holds {name}, and the installed version is {other}"
             ),
             mend: Some("export SPLITBRAIN_CACHE=/a/directory/outside/run".to_owned()),
         },
@@ -172,8 +172,8 @@ fn fetch(name: &str, released: &Released) -> Result<()> {
         return Ok(());
     }
     // A conda environment cannot be moved, so it is created in place, and its program is added last.
-    let stays = matches!(released.release.source, Source::CondaWhole { .. });
-    let part = match stays {
+    let is_in_place = matches!(released.release.source, Source::CondaWhole { .. });
+    let part = match is_in_place {
         true => released.folder.clone(),
         false => cache.join(format!(".{name}")),
     };
@@ -183,7 +183,7 @@ fn fetch(name: &str, released: &Released) -> Result<()> {
     }
     fs::create_dir(&part).map_err(unwritable)?;
     let fetched = download(name, released, &part).and_then(|()| {
-        if stays {
+        if is_in_place {
             return Ok(());
         }
         if released.folder.exists() {
@@ -298,8 +298,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_found_in_what_programs_say_of_themselves() {
-        for (said, version) in [
+    fn a_version_is_parsed_from_program_output() {
+        for (printed, version) in [
             (
                 "etcd Version: 3.4.23\nGit SHA: Not provided\nGo Version: go1.19.8",
                 Some("3.4.23"),
@@ -316,7 +316,7 @@ mod tests {
             ("usage: it [options] ...", None),
             ("1 argument is missing.", None),
         ] {
-            assert_eq!(version_in(said).as_deref(), version, "{said}");
+            assert_eq!(version_in(printed).as_deref(), version, "{printed}");
         }
     }
 
@@ -326,10 +326,10 @@ mod tests {
             "etcd@1",
             Command::new("sh").args(["-c", "echo no route to host >&2; exit 1"]),
         );
-        let said = failure.unwrap_err().to_string();
+        let printed = failure.unwrap_err().to_string();
         assert!(
-            said.contains("no route to host") && said.contains("etcd@1"),
-            "{said}"
+            printed.contains("no route to host") && printed.contains("etcd@1"),
+            "{printed}"
         );
         let failure = run("etcd@1", &mut Command::new("no-such-tool")).unwrap_err();
         assert!(failure.to_string().contains("no-such-tool, which cannot be run"));

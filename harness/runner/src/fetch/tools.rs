@@ -38,8 +38,8 @@ pub(super) fn run(name: &str, command: &mut Command) -> Result<()> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    let lines: Vec<&str> = said
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    let lines: Vec<&str> = printed
         .lines()
         .map(str::trim)
         .filter(|line| !line.is_empty())

@@ -31,13 +31,13 @@ pub use table::Table;
 pub use wrap::{paragraph, shortened, wrap};
 
 use crate::exit::Exit;
-use crate::failure::MEND;
+use crate::failure::FIX_PREFIX;
 use wrap::visible_width;
 
 /// The width for a terminal that does not report its own.
 const WIDTH_DEFAULT: usize = 80;
 /// The width for a pipe or a file. Lines are not wrapped there, so that `grep` finds them complete.
-const WIDTH_UNBROKEN: usize = u16::MAX as usize;
+const WIDTH_UNLIMITED: usize = u16::MAX as usize;
 /// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;
 
@@ -78,8 +78,8 @@ pub fn note_styled(text: &str) {
 
 /// Like [`note`], but prints each distinct text only once.
 pub fn note_once(text: &str) {
-    static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let is_new = TOLD
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let is_new = PRINTED
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .insert(text.to_owned());
@@ -93,7 +93,7 @@ fn fitted(text: &str, width: usize) -> String {
     let fit = |line: &str| {
         let words = line.trim_start();
         let indent = line.len() - words.len();
-        match line.len() <= width || visible_width(line) <= width || words.starts_with(MEND) {
+        match line.len() <= width || visible_width(line) <= width || words.starts_with(FIX_PREFIX) {
             true => line.to_owned(),
             false => paragraph(line, indent, width).trim_end().to_owned(),
         }
@@ -113,19 +113,19 @@ pub fn width() -> usize {
 #[must_use]
 pub fn width_to_read() -> usize {
     match width() {
-        WIDTH_UNBROKEN => WIDTH_DEFAULT,
+        WIDTH_UNLIMITED => WIDTH_DEFAULT,
         columns => columns,
     }
 }
 
 fn width_of(stream: &(impl AsFd + IsTerminal)) -> usize {
     let terminal = terminal_size::terminal_size_of(stream).map(|(width, _)| usize::from(width.0));
-    let asked = || std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
-    let columns = terminal.filter(|columns| *columns > 0).or_else(asked);
+    let from_environment = || std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
+    let columns = terminal.filter(|columns| *columns > 0).or_else(from_environment);
     match columns.filter(|columns| *columns > 0) {
         Some(columns) => columns.min(WIDTH_MAX),
         None if stream.is_terminal() => WIDTH_DEFAULT,
-        None => WIDTH_UNBROKEN,
+        None => WIDTH_UNLIMITED,
     }
 }
 
@@ -134,9 +134,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_note_is_broken_between_words_and_a_command_stays_whole() {
+    fn a_note_is_wrapped_between_words_but_a_command_is_not() {
         let note = "error: there is no such program\n  to fix it: sudo apt-get install it";
-        assert_eq!(fitted(note, WIDTH_UNBROKEN), note);
+        assert_eq!(fitted(note, WIDTH_UNLIMITED), note);
         assert_eq!(
             fitted(note, 20),
             "error: there is no\n  such program\n  to fix it: sudo apt-get install it"

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counterexample_reads_as_a_story() {
+    fn a_counterexample_is_formatted_as_text() {
         let example = Counterexample {
             read_mode: "leader-local".into(),
             model: "linearizable".into(),
@@ -243,7 +243,7 @@ the read began
     }
 
     #[test]
-    fn an_op_of_many_words_is_told_in_lines() {
+    fn a_long_operation_is_wrapped() {
         let text = "T1: read 5 -> [… 2 … 8], append 9 to 5, read 17 -> [1 2 3]";
         let lines = in_lines(text, 44);
         assert_eq!(
@@ -257,7 +257,7 @@ the read began
     }
 
     #[test]
-    fn times_below_a_microsecond_are_not_nothing() {
+    fn times_below_a_microsecond_are_not_shown_as_zero() {
         let example = Counterexample {
             read_mode: String::new(),
             model: "linearizable".into(),
@@ -279,7 +279,7 @@ the read began
     }
 
     #[test]
-    fn the_lines_of_a_paragraph_hang_from_the_first() {
+    fn a_paragraph_has_a_hanging_indent() {
         assert_eq!(paragraph("a bc def", 2, 9), "  a bc\n    def\n");
     }
 }

@@ -16,7 +16,7 @@ use super::{Table, claim_glyph, counterexample, results_badge};
 pub(crate) fn summarize(
     results: &RunResults,
     cause: &Cause,
-    folder: &Path,
+    directory: &Path,
     has_statistics: bool,
     width: usize,
 ) -> String {
@@ -41,7 +41,7 @@ pub(crate) fn summarize(
     );
     parts.extend(super::cause::cause(cause, width));
     parts.extend(advice(results, width));
-    parts.extend(last_words(&results.ended));
+    parts.extend(last_log_lines(&results.ended));
     // Empty tables would only distract from the cause.
     if results.ops.total > 0 || results.verdict != RunVerdict::HarnessError {
         let has_staleness = has_statistics && results.has_staleness();
@@ -71,12 +71,12 @@ pub(crate) fn summarize(
             .as_ref()
             .map(|example| counterexample(example, width)),
     );
-    let run = folder.to_string_lossy();
+    let run = directory.to_string_lossy();
     let run = shlex::try_quote(&run).unwrap_or_default();
     let logs = cause
         .anomaly_ns
         .map(|_| format!("events  splitbrain logs --around violation {run}\n"));
-    parts.push(logs.unwrap_or_default() + &whereabouts(results, folder));
+    parts.push(logs.unwrap_or_default() + &file_locations(results, directory));
     parts.join("\n")
 }
 
@@ -100,13 +100,13 @@ fn advice(results: &RunResults, width: usize) -> Option<String> {
 const LAST_LINES: usize = 12;
 
 /// The last log lines of the nodes that crashed. Identical output is shown once.
-fn last_words(ended: &[EndedNode]) -> Vec<String> {
-    let mut told: Vec<&[String]> = Vec::new();
+fn last_log_lines(ended: &[EndedNode]) -> Vec<String> {
+    let mut printed: Vec<&[String]> = Vec::new();
     let mut parts = Vec::new();
     for node in ended {
         let lines = &node.last_lines[node.last_lines.len().saturating_sub(LAST_LINES)..];
-        if !lines.is_empty() && !told.contains(&lines) {
-            told.push(lines);
+        if !lines.is_empty() && !printed.contains(&lines) {
+            printed.push(lines);
             let lines: String = lines.iter().map(|line| format!("  {line}\n")).collect();
             parts.push(format!("Last log lines of {}:\n{lines}", node.node));
         }
@@ -253,15 +253,15 @@ fn faults(faults: &[FaultRecord], scheduled: usize) -> String {
     )
 }
 
-fn whereabouts(results: &RunResults, folder: &Path) -> String {
+fn file_locations(results: &RunResults, directory: &Path) -> String {
     let logs = results.ended.iter().map(|ended| {
-        let log = folder.join("nodes").join(&ended.node);
+        let log = directory.join("nodes").join(&ended.node);
         format!("log     {}\n", log.display())
     });
     format!(
         "{}report  {}\nagain   {}\n",
         logs.collect::<String>(),
-        folder.join("report.html").display(),
+        directory.join("report.html").display(),
         results.command
     )
 }
@@ -406,7 +406,7 @@ read mode              claim                 strongest held      stale/M   worst
     }
 
     #[test]
-    fn a_system_that_ended_is_told_by_its_last_words_and_no_tables_of_zeros() {
+    fn a_crash_shows_the_last_log_lines_and_no_empty_tables() {
         let node = |number: u8| EndedNode {
             node: format!("n{number}"),
             how: format!("n{number} exited with status 1"),

@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn optional_columns_go_first() {
+    fn optional_columns_are_dropped_first() {
         let mut table = Table::new().text("mode").number("p99").optional().number("reads");
         table.row(vec!["log".into(), "1.5".into(), "7".into()]);
         assert_eq!(
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_folds_tells_further_columns_beneath_the_second() {
+    fn a_folding_table_shows_further_columns_below_the_second() {
         let mut table = Table::new()
             .text("name")
             .text("about")

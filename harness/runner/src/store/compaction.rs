@@ -105,17 +105,17 @@ pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
 }
 
 /// Finds the passing runs below a directory, each with its end time.
-fn find(folder: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> Result<()> {
-    if let Ok(run) = RunFolder::open(folder)
+fn find(directory: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> Result<()> {
+    if let Ok(run) = RunFolder::open(directory)
         && let Some(ended) = passed_at(&run)
     {
-        found.push((ended, folder.to_owned()));
+        found.push((ended, directory.to_owned()));
     }
     if depth == 0 {
         return Ok(());
     }
-    let fail = |error: &io::Error| Failure::host(format!("{} cannot be read: {error}", folder.display()));
-    let entries = match fs::read_dir(folder) {
+    let fail = |error: &io::Error| Failure::host(format!("{} cannot be read: {error}", directory.display()));
+    let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         // Another process, such as a run in progress, has removed it.
         Err(error) if error.kind() == io::ErrorKind::NotFound && depth < DEPTH_MAX => return Ok(()),
@@ -218,9 +218,9 @@ pub fn read_history(history: &Path) -> std::result::Result<Parsed, ReadError> {
 }
 
 /// The disk space of the files in a directory, in bytes. Node logs and disk data may be sparse.
-fn size(folder: &Path) -> io::Result<u64> {
+fn size(directory: &Path) -> io::Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let kind = entry.file_type()?;
         if kind.is_dir() {
@@ -273,7 +273,7 @@ mod tests {
         path
     }
 
-    fn is_whole(path: &Path) -> bool {
+    fn is_uncompacted(path: &Path) -> bool {
         path.join("nodes/n1/stdout.log").is_file() && path.join("history.jsonl").is_file()
     }
 
@@ -293,8 +293,8 @@ mod tests {
         let history = fs::read(passed.join("history.jsonl")).unwrap();
         let shrunk = collect(store.path(), Keep::Failures).unwrap();
         assert_eq!(shrunk.runs, std::slice::from_ref(&passed));
-        assert!(shrunk.bytes > 0 && others.iter().all(|path| is_whole(path)));
-        assert!(is_whole(&within), "what repro added is no part of the run");
+        assert!(shrunk.bytes > 0 && others.iter().all(|path| is_uncompacted(path)));
+        assert!(is_uncompacted(&within), "what repro added is no part of the run");
         let mut left: Vec<_> = fs::read_dir(&passed)
             .unwrap()
             .map(|entry| entry.unwrap().file_name())
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_else_shrinks_is_left_to_them() {
+    fn a_run_that_another_process_is_compacting_is_skipped() {
         let store = tempfile::tempdir().unwrap();
         let passed = run(&store, "passed", Some("pass"), 1);
         let other = File::options()
@@ -329,13 +329,13 @@ mod tests {
             .unwrap();
         other.try_lock().unwrap();
         assert_eq!(collect(store.path(), Keep::Failures).unwrap(), Shrunk::default());
-        assert!(is_whole(&passed));
+        assert!(is_uncompacted(&passed));
         drop(other);
         assert_eq!(collect(store.path(), Keep::Failures).unwrap().runs, [passed]);
     }
 
     #[test]
-    fn holes_of_files_free_nothing() {
+    fn holes_in_sparse_files_do_not_count_as_freed() {
         let store = tempfile::tempdir().unwrap();
         let passed = run(&store, "passed", Some("pass"), 1);
         let disk = File::create(passed.join("nodes/n1/disk.img")).unwrap();
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_that_passed_can_be_spared() {
+    fn the_newest_passing_runs_can_be_kept() {
         let store = tempfile::tempdir().unwrap();
         let runs: Vec<_> = [3, 1, 2]
             .map(|age| run(&store, &format!("r{age}"), Some("pass"), age))
@@ -355,12 +355,12 @@ mod tests {
             collect(store.path(), Keep::Newest(2)).unwrap().runs,
             [runs[1].clone()]
         );
-        let whole: Vec<bool> = runs.iter().map(|path| is_whole(path)).collect();
-        assert_eq!(whole, [true, false, true]);
+        let uncompacted: Vec<bool> = runs.iter().map(|path| is_uncompacted(path)).collect();
+        assert_eq!(uncompacted, [true, false, true]);
     }
 
     #[test]
-    fn what_is_kept_is_said_in_a_word_or_a_number() {
+    fn keep_is_parsed_from_a_word_or_a_number() {
         assert_eq!("failures".parse(), Ok(Keep::Failures));
         assert_eq!("all".parse(), Ok(Keep::All));
         assert_eq!("12".parse(), Ok(Keep::Newest(12)));

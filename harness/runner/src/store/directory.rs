@@ -27,17 +27,17 @@ impl RunFolder {
     /// # Errors
     /// [`Failure::Host`] if the store cannot be written.
     pub fn create(store: &Path, name: &str, time: &str, seed: u64, nodes: &[String]) -> Result<Self> {
-        let folder = Self {
+        let directory = Self {
             path: new_entry(store, name, time, seed)?,
         };
-        for sub in [folder.plots()]
+        for sub in [directory.plots()]
             .into_iter()
-            .chain(nodes.iter().map(|node| folder.node(node)))
+            .chain(nodes.iter().map(|node| directory.node(node)))
         {
             fs::create_dir_all(&sub).map_err(|error| Failure::not_writable(&sub, &error))?;
         }
-        point_latest(store, &folder.path)?;
-        Ok(folder)
+        point_latest(store, &directory.path)?;
+        Ok(directory)
     }
 
     /// Opens an existing run, given its directory or a file in it.
@@ -50,13 +50,13 @@ impl RunFolder {
         } else {
             path
         };
-        let folder = Self {
+        let directory = Self {
             path: path.to_owned(),
         };
-        if !folder.test_json().is_file() {
+        if !directory.test_json().is_file() {
             return Err(no_run(path));
         }
-        Ok(folder)
+        Ok(directory)
     }
 
     /// The path of the directory.
@@ -234,20 +234,20 @@ impl ComparisonFolder {
     /// # Errors
     /// [`Failure::Host`] if the store cannot be written.
     pub fn create(store: &Path, name: &str, time: &str, seed: u64) -> Result<Self> {
-        let folder = Self {
+        let directory = Self {
             path: new_entry(store, name, time, seed)?,
         };
-        point_latest(store, &folder.path)?;
-        Ok(folder)
+        point_latest(store, &directory.path)?;
+        Ok(directory)
     }
 
     /// Opens an existing comparison. Returns `None` if there is none at `path`.
     #[must_use]
     pub fn open(path: &Path) -> Option<Self> {
-        let folder = Self {
+        let directory = Self {
             path: path.to_owned(),
         };
-        folder.json().is_file().then_some(folder)
+        directory.json().is_file().then_some(directory)
     }
 
     /// The path of the directory.
@@ -335,11 +335,11 @@ const SAME_NAME_MAX: u32 = 100;
 
 /// Creates the directory of a new run or comparison.
 pub fn new_entry(store: &Path, name: &str, time: &str, seed: u64) -> Result<PathBuf> {
-    new_folder(&store.join(name), &format!("{time}-{seed}"))
+    create_unique_directory(&store.join(name), &format!("{time}-{seed}"))
 }
 
 /// Creates a directory with an unused name. Two runs with the same seed may start within one second.
-fn new_folder(family: &Path, name: &str) -> Result<PathBuf> {
+fn create_unique_directory(family: &Path, name: &str) -> Result<PathBuf> {
     fs::create_dir_all(family).map_err(|error| store_not_writable(family, &error))?;
     for attempt in 1..=SAME_NAME_MAX {
         let path = family.join(if attempt == 1 {
@@ -400,7 +400,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_that_start_at_once_do_not_get_in_each_others_way() {
+    fn concurrent_runs_do_not_collide() {
         let store = tempfile::tempdir().unwrap();
         let create = || RunFolder::create(store.path(), "raft-register", "20260101T000000Z", 7, &[]);
         let created: Vec<_> = std::thread::scope(|scope| {
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_the_sandbox_would_hide_is_refused_with_a_mend() {
+    fn a_store_that_the_sandbox_would_hide_is_refused_with_a_fix() {
         let failure = not_covered(Path::new("/run/store")).unwrap_err();
         assert_eq!(failure.exit(), crate::exit::Exit::Host);
         assert!(failure.to_string().contains("--store"), "{failure}");
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_cannot_be_written_is_the_hosts_fault() {
+    fn an_unwritable_store_is_a_host_failure() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let failure = RunFolder::create(file.path(), "x", "t", 1, &[]).unwrap_err();
         assert_eq!(failure.exit(), crate::exit::Exit::Host);
@@ -431,9 +431,9 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_without_a_run_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let failure = RunFolder::open(folder.path()).unwrap_err().to_string();
+    fn a_directory_without_a_run_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let failure = RunFolder::open(directory.path()).unwrap_err().to_string();
         assert!(
             failure.contains("no test.json") && failure.contains("store/latest"),
             "{failure}"
@@ -441,9 +441,10 @@ mod tests {
         let missing = RunFolder::open(Path::new("nothere")).unwrap_err().to_string();
         assert!(missing.starts_with("nothere does not exist; "), "{missing}");
         let nodes = ["n1".to_owned()];
-        let run = RunFolder::create(folder.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
+        let run =
+            RunFolder::create(directory.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
         fs::write(run.test_json(), "{}").unwrap();
-        let store = RunFolder::open(folder.path()).unwrap_err().to_string();
+        let store = RunFolder::open(directory.path()).unwrap_err().to_string();
         assert!(store.ends_with("/latest"), "{store}");
     }
 }

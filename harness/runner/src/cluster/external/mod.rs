@@ -33,7 +33,7 @@ use super::deployment::{Deployment, Kind};
 use super::nodes::Cluster;
 use crate::config::test_file::Test;
 use crate::config::{catalog, rerun};
-use crate::failure::{Failure, MEND, Result};
+use crate::failure::{FIX_PREFIX, Failure, Result};
 use crate::output;
 use crate::store::RunFolder;
 
@@ -299,7 +299,7 @@ impl Deployment for External {
         }
         if !self.scheduled.is_empty() {
             output::note(&format!(
-                "note: if this run is killed, its faults stay in effect\n  {MEND}{}",
+                "note: if this run is killed, its faults stay in effect\n  {FIX_PREFIX}{}",
                 self.heal_command()
             ));
         }
