@@ -5,7 +5,7 @@
 
 use std::sync::mpsc::{Receiver, TryRecvError};
 
-use super::aim::{find_leaders, leader_patience};
+use super::aim::{find_leaders, leader_timeout};
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::actions::{Actions, REJECTED, Response};
 use crate::node::Node;
@@ -49,7 +49,7 @@ impl Action {
         rng::shuffle(&mut all, &mut rng::from_seed(self.scheduled.seed));
         let leaders = match selector {
             Selector::Any => Vec::new(),
-            _ => find_leaders(arena, &all, leader_patience(&self.scheduled)),
+            _ => find_leaders(arena, &all, leader_timeout(&self.scheduled)),
         };
         let fits = |node: &&Node| {
             let has_role =

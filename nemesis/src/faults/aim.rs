@@ -14,7 +14,7 @@ use crate::schedule::{FaultVariant, ScheduledFault};
 
 /// The longest time for which a fault that targets the leader waits for one. An election takes less, unless it cannot
 /// succeed.
-const LEADER_PATIENCE: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 const LEADER_POLL: Duration = Duration::from_millis(20);
 
 /// Chooses the nodes that a fault targets.
@@ -26,7 +26,7 @@ pub struct Aim {
     /// If it names nodes, they override `set`.
     scheduled: ScheduledFault,
     rng: ChaCha8Rng,
-    leader_patience: Duration,
+    leader_timeout: Duration,
     /// Whether the fault targets the leader, but no eligible leader was known.
     leaderless: bool,
     /// The nodes that were skipped because a partition had isolated them.
@@ -41,7 +41,7 @@ impl Aim {
             set,
             scheduled: scheduled.clone(),
             rng: rng::from_seed(scheduled.seed),
-            leader_patience: leader_patience(scheduled),
+            leader_timeout: leader_timeout(scheduled),
             leaderless: false,
             cut_off: Vec::new(),
         }
@@ -75,11 +75,11 @@ impl Aim {
         if self.has_names() {
             return Ok(candidates);
         }
-        self.cut_off = leave_alone(arena.cut_off, &mut candidates);
+        self.cut_off = avoid_nodes(arena.cut_off, &mut candidates);
         let leaders = match self.set {
             NodeSet::Primaries => targeted(
                 self.variant,
-                find_leaders(arena, &candidates, self.leader_patience),
+                find_leaders(arena, &candidates, self.leader_timeout),
             ),
             _ => Vec::new(),
         };
@@ -132,7 +132,7 @@ impl Aim {
 
     /// Adds to the evidence which nodes were skipped, and whether others were targeted because no leader was known.
     /// `done` is a participle such as "killed".
-    pub(super) fn tell(&self, struck: &[Node], done: &str, evidence: &mut Evidence) {
+    pub(super) fn report_selection(&self, targets: &[Node], done: &str, evidence: &mut Evidence) {
         if !self.cut_off.is_empty() {
             let cut_off = names(&self.cut_off);
             evidence.sentences.push(format!(
@@ -140,7 +140,7 @@ impl Aim {
             ));
         }
         if self.leaderless {
-            evidence.sentences.push(instead_of_leader(struck, done));
+            evidence.sentences.push(instead_of_leader(targets, done));
         }
     }
 }
@@ -154,16 +154,16 @@ fn targeted(variant: FaultVariant, leaders: Vec<Node>) -> Vec<Node> {
     }
 }
 
-/// Removes isolated nodes from `candidates`, unless none would remain. Returns the removed nodes.
-pub(super) fn leave_alone(cut_off: &[Node], candidates: &mut Vec<Node>) -> Vec<Node> {
-    let (alone, others): (Vec<Node>, Vec<Node>) = candidates
+/// Removes the `cut_off` nodes from `candidates`, unless none would remain. Returns the removed nodes.
+pub(super) fn avoid_nodes(cut_off: &[Node], candidates: &mut Vec<Node>) -> Vec<Node> {
+    let (avoided, others): (Vec<Node>, Vec<Node>) = candidates
         .iter()
         .partition(|candidate| cut_off.contains(candidate));
     if others.is_empty() {
         return Vec::new();
     }
     *candidates = others;
-    alone
+    avoided
 }
 
 /// The nodes whose links a fault targets: those that the schedule names, the leaders if `of_leader`, or else all. The
@@ -181,8 +181,8 @@ pub(super) fn choose_links(
         return (nodes.to_vec(), false);
     }
     let mut nodes = nodes.to_vec();
-    leave_alone(arena.cut_off, &mut nodes);
-    let leaders = find_leaders(arena, &nodes, leader_patience(scheduled));
+    avoid_nodes(arena.cut_off, &mut nodes);
+    let leaders = find_leaders(arena, &nodes, leader_timeout(scheduled));
     match leaders.is_empty() {
         true => (arena.members().into_iter().take(1).collect(), true),
         false => (leaders, false),
@@ -190,26 +190,26 @@ pub(super) fn choose_links(
 }
 
 /// How long a fault may wait for a leader. At least half of its duration must remain.
-pub(super) fn leader_patience(scheduled: &ScheduledFault) -> Duration {
-    LEADER_PATIENCE.min(scheduled.duration() / 2)
+pub(super) fn leader_timeout(scheduled: &ScheduledFault) -> Duration {
+    LEADER_TIMEOUT.min(scheduled.duration() / 2)
 }
 
-/// The `candidates` that are leaders. Waits for one for at most `patience`, and not at all in a leaderless system.
-pub(super) fn find_leaders(arena: Arena<'_>, candidates: &[Node], patience: Duration) -> Vec<Node> {
+/// The `candidates` that are leaders. Waits for one for at most `timeout`, and not at all in a leaderless system.
+pub(super) fn find_leaders(arena: Arena<'_>, candidates: &[Node], timeout: Duration) -> Vec<Node> {
     match arena.has_leader {
-        true => wait_for_leaders(&|| arena.leaders(), candidates, patience),
+        true => wait_for_leaders(&|| arena.leaders(), candidates, timeout),
         false => Vec::new(),
     }
 }
 
-/// Waits until some of the `candidates` are known to be leaders, and returns them. The result is empty if `patience`
+/// Waits until some of the `candidates` are known to be leaders, and returns them. The result is empty if `timeout`
 /// expires.
 fn wait_for_leaders(
     primaries: &(dyn Fn() -> Vec<Node> + Sync),
     candidates: &[Node],
-    patience: Duration,
+    timeout: Duration,
 ) -> Vec<Node> {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         let mut leaders = primaries();
         leaders.retain(|node| candidates.contains(node));
@@ -221,8 +221,8 @@ fn wait_for_leaders(
 }
 
 /// A sentence that reports that a fault meant for the leader targeted other nodes.
-pub(super) fn instead_of_leader(struck: &[Node], done: &str) -> String {
-    match struck {
+pub(super) fn instead_of_leader(targets: &[Node], done: &str) -> String {
+    match targets {
         [] => format!("no known leader could be {done}"),
         [node] => format!("no known leader could be {done}; {node} was {done} instead"),
         nodes => format!(
@@ -239,9 +239,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leader_that_comes_late_is_waited_for() {
-        let asked = AtomicU32::new(0);
-        let primaries = || match asked.fetch_add(1, Ordering::Relaxed) {
+    fn a_late_leader_is_awaited() {
+        let calls = AtomicU32::new(0);
+        let primaries = || match calls.fetch_add(1, Ordering::Relaxed) {
             0 => vec![],
             1 => vec![Node(9)],
             _ => vec![Node(2)],
@@ -262,26 +262,26 @@ mod tests {
     }
 
     #[test]
-    fn who_is_cut_off_is_left_alone_unless_nobody_else_is_there() {
+    fn isolated_nodes_are_avoided_unless_no_other_remains() {
         let mut candidates = Node::range(3);
-        assert_eq!(leave_alone(&[Node(2), Node(5)], &mut candidates), [Node(2)]);
+        assert_eq!(avoid_nodes(&[Node(2), Node(5)], &mut candidates), [Node(2)]);
         assert_eq!(candidates, [Node(1), Node(3)]);
-        assert_eq!(leave_alone(&[Node(1), Node(3)], &mut candidates), []);
+        assert_eq!(avoid_nodes(&[Node(1), Node(3)], &mut candidates), []);
         assert_eq!(candidates, [Node(1), Node(3)]);
     }
 
     #[test]
-    fn waiting_for_a_leader_ends_where_none_comes() {
-        let nobody = || Vec::new();
-        assert!(wait_for_leaders(&nobody, &Node::range(3), Duration::from_millis(1)).is_empty());
+    fn waiting_for_a_leader_times_out() {
+        let no_leaders = || Vec::new();
+        assert!(wait_for_leaders(&no_leaders, &Node::range(3), Duration::from_millis(1)).is_empty());
         // With no members, no node can become the leader.
-        assert!(wait_for_leaders(&nobody, &[], Duration::from_secs(600)).is_empty());
+        assert!(wait_for_leaders(&no_leaders, &[], Duration::from_secs(600)).is_empty());
     }
 
     #[test]
     fn waiting_for_a_leader_leaves_half_of_the_fault() {
-        let patience = |stop_ms| {
-            leader_patience(&ScheduledFault {
+        let timeout = |stop_ms| {
+            leader_timeout(&ScheduledFault {
                 id: 0,
                 variant: FaultVariant::Kill(NodeSet::Primaries),
                 start_ms: 1_000,
@@ -294,7 +294,7 @@ mod tests {
                 seed: 0,
             })
         };
-        assert_eq!(patience(2_200), Duration::from_millis(600));
-        assert_eq!(patience(9_000), LEADER_PATIENCE);
+        assert_eq!(timeout(2_200), Duration::from_millis(600));
+        assert_eq!(timeout(9_000), LEADER_TIMEOUT);
     }
 }

@@ -5,9 +5,9 @@
 
 use std::net::Ipv4Addr;
 
-use super::aim::{Aim, leave_alone};
-use super::partition::{evidence_of_healing, object_to_losses, probe};
-use super::treated::Treated;
+use super::aim::{Aim, avoid_nodes};
+use super::firewall_rules::FirewallRules;
+use super::partition::{evidence_of_healing, probe, report_lost_probes};
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::PartitionShape;
@@ -23,7 +23,7 @@ pub(super) struct ClientPartition {
     blocks_requests: bool,
     nodes: Vec<Node>,
     /// The rules at the nodes and at the workloads.
-    drops: Option<Treated>,
+    drops: Option<FirewallRules>,
     /// Whether the namespace of the harness has its rules.
     is_active: bool,
 }
@@ -78,7 +78,7 @@ impl Fault for ClientPartition {
         let (network, firewall) = (arena.network, Firewall::find()?);
         let mut used = network.targets().to_vec();
         if !self.aim.has_names() && !self.aim.variant.aims_at_leader() {
-            leave_alone(&network.nodes_without_clients()?, &mut used);
+            avoid_nodes(&network.nodes_without_clients()?, &mut used);
         }
         self.nodes = self.aim.choose(arena, |node, _| used.contains(&node))?;
         let servers: Vec<Ipv4Addr> = self.nodes.iter().map(|node| address(*node)).collect();
@@ -87,7 +87,7 @@ impl Fault for ClientPartition {
         let responses = network.workloads().iter().map(|node| (*node, servers.clone()));
         let receivers = self.nodes.iter().filter(|_| self.blocks_requests);
         let plan = responses.chain(receivers.map(|node| (*node, network.client_addresses())));
-        let drops = Treated::new(firewall, FirewallAction::Drop, plan.collect());
+        let drops = FirewallRules::new(firewall, FirewallAction::Drop, plan.collect());
         self.drops.insert(drops).apply(network)?;
         Ok(self.nodes.clone())
     }
@@ -124,18 +124,18 @@ impl Fault for ClientPartition {
             }
         }
         self.aim
-            .tell(&self.nodes, "cut off from the clients", &mut evidence);
-        object_to_losses(missing, &mut evidence);
+            .report_selection(&self.nodes, "cut off from the clients", &mut evidence);
+        report_lost_probes(missing, &mut evidence);
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        let lifted = self.drops.as_mut().map_or(Ok(()), |it| it.lift(arena.network));
+        let removed = self.drops.as_mut().map_or(Ok(()), |it| it.remove(arena.network));
         if self.is_active {
             Firewall::find()?.remove(None, FirewallAction::Drop)?;
             self.is_active = false;
         }
-        lifted
+        removed
     }
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {

@@ -9,9 +9,9 @@
 
 use std::collections::BTreeMap;
 
-use super::aim::leave_alone;
-use super::partition::{evidence_of_healing, object_to_losses, probe};
-use super::treated::Treated;
+use super::aim::avoid_nodes;
+use super::firewall_rules::FirewallRules;
+use super::partition::{evidence_of_healing, probe, report_lost_probes};
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::firewall::{Count, Firewall, FirewallAction};
 use crate::grudge::without_clients;
@@ -27,7 +27,7 @@ const ROUNDS: usize = 3;
 pub(super) struct Clients {
     scheduled: ScheduledFault,
     nodes: Vec<Node>,
-    drops: Option<Treated>,
+    drops: Option<FirewallRules>,
 }
 
 impl Clients {
@@ -59,15 +59,15 @@ impl Fault for Clients {
         // A node that is isolated from its peers keeps its clients, so that they can observe its responses.
         let mut members = arena.members();
         if self.scheduled.nodes.is_empty() {
-            leave_alone(&arena.network.nodes_without_clients()?, &mut members);
+            avoid_nodes(&arena.network.nodes_without_clients()?, &mut members);
         }
-        leave_alone(arena.cut_off, &mut members);
+        avoid_nodes(arena.cut_off, &mut members);
         self.nodes = without_clients(&self.scheduled.nodes, &members, &mut rng);
         let plan = self
             .nodes
             .iter()
             .map(|node| (*node, arena.network.client_addresses()));
-        let drops = Treated::new(
+        let drops = FirewallRules::new(
             Firewall::find()?,
             FirewallAction::SeverBidirectional,
             plan.collect(),
@@ -106,15 +106,15 @@ impl Fault for Clients {
             let count = counts.get(&(*node, HARNESS_ADDRESS)).copied().unwrap_or_default();
             let arrived = |from, to| rounds.iter().any(|round| round.arrived(from, to));
             let passed = arrived(Endpoint::Harness, at) || arrived(at, Endpoint::Harness);
-            weigh(*node, passed, count, &mut evidence);
+            add_evidence(*node, passed, count, &mut evidence);
         }
-        object_to_losses(missing, &mut evidence);
+        report_lost_probes(missing, &mut evidence);
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         match &mut self.drops {
-            Some(drops) => drops.lift(arena.network),
+            Some(drops) => drops.remove(arena.network),
             None => Ok(()),
         }
     }
@@ -125,7 +125,7 @@ impl Fault for Clients {
 }
 
 /// Checks one node against the confirmation rule of this module.
-fn weigh(node: Node, passed: bool, count: Count, evidence: &mut Evidence) {
+fn add_evidence(node: Node, passed: bool, count: Count, evidence: &mut Evidence) {
     let Count {
         dropped, dropped_to, ..
     } = count;
@@ -149,20 +149,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_without_clients_only_if_it_dropped_both_ways() {
-        let proven = |passed, dropped, dropped_to| {
+    fn a_client_partition_is_confirmed_only_by_drops_in_both_directions() {
+        let confirmed = |passed, dropped, dropped_to| {
             let count = Count {
                 seen: 0,
                 dropped,
                 dropped_to,
             };
             let mut evidence = Evidence::default();
-            weigh(Node(1), passed, count, &mut evidence);
+            add_evidence(Node(1), passed, count, &mut evidence);
             evidence.is_proof()
         };
-        assert!(proven(false, 3, 1));
-        assert!(!proven(true, 3, 1));
-        assert!(!proven(false, 0, 1));
-        assert!(!proven(false, 3, 0));
+        assert!(confirmed(false, 3, 1));
+        assert!(!confirmed(true, 3, 1));
+        assert!(!confirmed(false, 0, 1));
+        assert!(!confirmed(false, 3, 0));
     }
 }

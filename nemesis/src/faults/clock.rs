@@ -19,16 +19,16 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::aim::Aim;
-use super::{Arena, Effects, Evidence, Fault, FaultError, right_clock};
+use super::{Arena, Effects, Evidence, Fault, FaultError, clock_rate};
 use crate::conductor::StopRequest;
 use crate::node::Node;
 use crate::process::{Bounds, ClockClaim, ClockCommand, ClockControl, ClockReading, NodeState};
 use crate::rng;
 
 /// The timeout of a clock command. A loaded node may be slow to respond.
-pub(super) const PATIENCE: Duration = Duration::from_millis(500);
+pub(super) const TIMEOUT: Duration = Duration::from_millis(500);
 /// The time needed to send a command, without waiting for its execution.
-const NO_PATIENCE: Duration = Duration::from_millis(20);
+const SEND_TIMEOUT: Duration = Duration::from_millis(20);
 /// The retry interval for a process that is not listening yet.
 const LISTEN_POLL: Duration = Duration::from_millis(5);
 /// How often the clocks are read.
@@ -42,14 +42,14 @@ const STROBE_US: i64 = 200_000;
 const STROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of readings after injection until one shows the skew. On a busy machine, a slow response gives
 /// only loose bounds.
-const SHOWN_LOOKS: u32 = 5;
+const READINGS_MAX: u32 = 5;
 /// The minimum offset that distinguishes a skewed clock from a correct one.
-const SHOWN_US: f64 = 5_000.0;
+const DETECTABLE_US: f64 = 5_000.0;
 /// The tolerance of the bounds. It is small, because all readings use the same hardware clock.
-const SLACK_US: f64 = 500.0;
+const TOLERANCE_US: f64 = 500.0;
 /// The type of skew.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Bend {
+pub(super) enum Skew {
     /// It runs at this rate.
     Rate(f64),
     /// It jumps once by this many microseconds, forward or backward.
@@ -58,12 +58,12 @@ pub(super) enum Bend {
     Strobe,
 }
 
-impl Bend {
+impl Skew {
     /// The longest time until a reading distinguishes the clock from a correct one.
     fn settling(self) -> Duration {
         match self {
-            Self::Rate(rate) => Duration::from_secs_f64(1.5 * SHOWN_US / 1e6 / (rate - 1.0).abs()),
-            Self::Jump(_) | Self::Strobe => Duration::from_secs_f64(1.5 * SHOWN_US / 1e6),
+            Self::Rate(rate) => Duration::from_secs_f64(1.5 * DETECTABLE_US / 1e6 / (rate - 1.0).abs()),
+            Self::Jump(_) | Self::Strobe => Duration::from_secs_f64(1.5 * DETECTABLE_US / 1e6),
         }
     }
 
@@ -82,9 +82,9 @@ impl Bend {
 /// A clock fault.
 pub(super) struct Clock {
     aim: Aim,
-    bend: Bend,
+    skew: Skew,
     seed: u64,
-    struck: Vec<Struck>,
+    targets: Vec<Target>,
     /// Prevents other faults from changing these clocks until they are confirmed to be healed.
     claims: Vec<ClockClaim>,
     /// The chosen nodes that did not execute the command, with the reason.
@@ -93,18 +93,18 @@ pub(super) struct Clock {
     unaffected: Vec<Node>,
     /// The nodes of which at least one program did.
     partly_unaffected: Vec<Node>,
-    worker: Option<(StopRequest, JoinHandle<Vec<Struck>>)>,
+    worker: Option<(StopRequest, JoinHandle<Vec<Target>>)>,
 }
 
 /// A node with a skewed clock.
 #[derive(Clone, Debug)]
-struct Struck {
+struct Target {
     node: Node,
     control: ClockControl,
     /// The reading before the command.
     before: ClockReading,
     /// The reading immediately after it.
-    bent: ClockReading,
+    skewed: ClockReading,
     /// Later readings from the same process.
     readings: Vec<ClockReading>,
     /// Whether the clock is ahead. A strobing clock is ahead half of the time.
@@ -114,12 +114,12 @@ struct Struck {
 }
 
 impl Clock {
-    pub(super) fn new(aim: Aim, bend: Bend, seed: u64) -> Self {
+    pub(super) fn new(aim: Aim, skew: Skew, seed: u64) -> Self {
         Self {
             aim,
             seed,
-            bend,
-            struck: Vec::new(),
+            skew,
+            targets: Vec::new(),
             claims: Vec::new(),
             refused: Vec::new(),
             unaffected: Vec::new(),
@@ -133,7 +133,7 @@ impl Clock {
         if let Some((stop, worker)) = self.worker.take() {
             stop.request();
             // If the thread panicked, its readings are lost and the fault is not confirmed.
-            self.struck = worker.join().unwrap_or_default();
+            self.targets = worker.join().unwrap_or_default();
         }
     }
 }
@@ -163,45 +163,47 @@ impl Fault for Clock {
                 .clock(*node)
                 .is_some_and(|it| it.as_virtual().is_some())
         };
-        if let Bend::Jump(micros) = self.bend
+        if let Skew::Jump(micros) = self.skew
             && chosen.iter().all(is_virtual)
         {
-            self.bend = Bend::Jump(micros.signum() * virtual_jump_us(self.seed));
+            self.skew = Skew::Jump(micros.signum() * virtual_jump_us(self.seed));
         }
         for node in chosen {
-            match Struck::bend(node, control(arena, node)?, self.bend) {
-                Ok(struck) => self.struck.push(struck),
+            match Target::skew(node, control(arena, node)?, self.skew) {
+                Ok(target) => self.targets.push(target),
                 Err(error) => self.refused.push((node, error.to_string())),
             }
         }
         // Take readings before another fault can affect these nodes. Without them, the skew cannot be confirmed.
-        thread::sleep(self.bend.settling());
-        self.struck.iter_mut().for_each(|struck| struck.settle(self.bend));
-        let nodes = self.struck.iter().map(|struck| struck.node);
+        thread::sleep(self.skew.settling());
+        self.targets
+            .iter_mut()
+            .for_each(|target| target.settle(self.skew));
+        let nodes = self.targets.iter().map(|target| target.node);
         self.partly_unaffected = nodes
             .filter(|node| arena.nodes.partly_ignores_libfaketime(*node))
             .collect();
         self.unaffected = (self.partly_unaffected.iter().copied())
             .filter(|node| arena.nodes.ignores_libfaketime(*node))
             .collect();
-        let (stop, bend, struck) = (StopRequest::new(), self.bend, self.struck.clone());
+        let (stop, skew, targets) = (StopRequest::new(), self.skew, self.targets.clone());
         let requested = stop.clone();
         let worker = thread::Builder::new().name("clocks".to_owned());
-        let worker = worker.spawn(move || watch(struck, bend, &requested));
+        let worker = worker.spawn(move || watch(targets, skew, &requested));
         self.worker = Some((stop, worker.map_err(FaultError::Thread)?));
-        Ok(self.struck.iter().map(|struck| struck.node).collect())
+        Ok(self.targets.iter().map(|target| target.node).collect())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         self.join();
         let mut evidence = Evidence::default();
-        for struck in &self.struck {
-            struck.weigh(self.bend, &mut evidence);
-            if self.unaffected.contains(&struck.node) || arena.nodes.ignores_libfaketime(struck.node) {
+        for target in &self.targets {
+            target.add_evidence(self.skew, &mut evidence);
+            if self.unaffected.contains(&target.node) || arena.nodes.ignores_libfaketime(target.node) {
                 let sentence = format!(
                     "libfaketime affects no program of {}, as happens with Go and static linking; remove \
                      `libfaketime` from the system file",
-                    struck.node
+                    target.node
                 );
                 evidence.add(false, sentence);
             }
@@ -212,8 +214,9 @@ impl Fault for Clock {
                 format!("the clock of {node} could not be skewed: {problem}"),
             );
         }
-        let nodes: Vec<Node> = self.struck.iter().map(|struck| struck.node).collect();
-        self.aim.tell(&nodes, "given a skewed clock", &mut evidence);
+        let nodes: Vec<Node> = self.targets.iter().map(|target| target.node).collect();
+        self.aim
+            .report_selection(&nodes, "given a skewed clock", &mut evidence);
         if nodes.is_empty() {
             evidence.add(
                 false,
@@ -232,30 +235,30 @@ impl Fault for Clock {
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         self.join();
-        for struck in &mut self.struck {
-            let (is_same, patience) = match arena.nodes.state(struck.node)? {
-                _ if struck.control.survives_restart() => (true, PATIENCE),
-                NodeState::Running { pid } => (pid == struck.bent.pid, PATIENCE),
+        for target in &mut self.targets {
+            let (is_same, timeout) = match arena.nodes.state(target.node)? {
+                _ if target.control.survives_restart() => (true, TIMEOUT),
+                NodeState::Running { pid } => (pid == target.skewed.pid, TIMEOUT),
                 // It executes the command when it resumes, and other faults must not wait for that.
-                NodeState::Paused { pid } => (pid == struck.bent.pid, NO_PATIENCE),
-                NodeState::Down | NodeState::Died(_) => (false, NO_PATIENCE),
+                NodeState::Paused { pid } => (pid == target.skewed.pid, SEND_TIMEOUT),
+                NodeState::Down | NodeState::Died(_) => (false, SEND_TIMEOUT),
             };
-            let order = match self.bend {
-                Bend::Rate(_) => ClockCommand::Rate(1.0),
-                Bend::Strobe if struck.ahead => ClockCommand::Jump(-STROBE_US),
-                Bend::Jump(micros) if struck.control.as_virtual().is_some() => ClockCommand::Jump(-micros),
-                Bend::Strobe | Bend::Jump(_) => continue,
+            let command = match self.skew {
+                Skew::Rate(_) => ClockCommand::Rate(1.0),
+                Skew::Strobe if target.ahead => ClockCommand::Jump(-STROBE_US),
+                Skew::Jump(micros) if target.control.as_virtual().is_some() => ClockCommand::Jump(-micros),
+                Skew::Strobe | Skew::Jump(_) => continue,
             };
             if is_same {
                 // Later readings show whether it was executed.
-                let _ = struck.control.execute(order, patience);
-                struck.ahead = false;
+                let _ = target.control.execute(command, timeout);
+                target.ahead = false;
             }
         }
-        if let Bend::Rate(_) = self.bend {
+        if let Skew::Rate(_) = self.skew {
             for (node, _) in &self.refused {
                 // A command that timed out may still have been executed.
-                let _ = control(arena, *node)?.execute(ClockCommand::Rate(1.0), PATIENCE);
+                let _ = control(arena, *node)?.execute(ClockCommand::Rate(1.0), TIMEOUT);
             }
         }
         Ok(())
@@ -263,22 +266,25 @@ impl Fault for Clock {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for Struck {
-            node, bent, control, ..
-        } in &self.struck
+        for Target {
+            node,
+            skewed,
+            control,
+            ..
+        } in &self.targets
         {
             let state = arena.nodes.state(*node)?;
             // A virtual clock is read from outside, whatever the state of its node.
             if control.as_virtual().is_some()
-                || matches!(state, NodeState::Running { pid } if pid == bent.pid)
+                || matches!(state, NodeState::Running { pid } if pid == skewed.pid)
             {
-                let rate = right_clock::rate(arena, *node)?;
+                let rate = clock_rate::rate(arena, *node)?;
                 let (Ok(sentence) | Err(sentence)) = &rate;
                 evidence.add(rate.is_ok(), format!("after healing, {node}: {sentence}"));
                 continue;
             }
             match state {
-                NodeState::Paused { pid } if pid == bent.pid => {
+                NodeState::Paused { pid } if pid == skewed.pid => {
                     let sentence = "is paused: its clock is restored when it resumes, and verified at the end of the \
                          run";
                     evidence.sentences.push(format!("{node} {sentence}"));
@@ -296,29 +302,29 @@ impl Fault for Clock {
     }
 }
 
-impl Struck {
-    fn bend(node: Node, control: ClockControl, bend: Bend) -> io::Result<Self> {
+impl Target {
+    fn skew(node: Node, control: ClockControl, skew: Skew) -> io::Result<Self> {
         let before = reading_of_running(&control)?;
-        let order = match bend {
-            Bend::Rate(rate) => ClockCommand::Rate(rate),
-            Bend::Jump(micros) => ClockCommand::Jump(micros),
-            Bend::Strobe => ClockCommand::Jump(STROBE_US),
+        let command = match skew {
+            Skew::Rate(rate) => ClockCommand::Rate(rate),
+            Skew::Jump(micros) => ClockCommand::Jump(micros),
+            Skew::Strobe => ClockCommand::Jump(STROBE_US),
         };
-        let bent = control.execute(order, PATIENCE)?;
+        let skewed = control.execute(command, TIMEOUT)?;
         Ok(Self {
             node,
             control,
             before,
-            bent,
+            skewed,
             readings: Vec::new(),
-            ahead: bend == Bend::Strobe,
+            ahead: skew == Skew::Strobe,
             seen_ns: None,
         })
     }
 
     /// Takes readings until they show the skew.
-    fn settle(&mut self, bend: Bend) {
-        let deadline = Instant::now() + PATIENCE;
+    fn settle(&mut self, skew: Skew) {
+        let deadline = Instant::now() + TIMEOUT;
         while self
             .control
             .as_virtual()
@@ -327,62 +333,62 @@ impl Struck {
         {
             thread::sleep(LISTEN_POLL);
         }
-        if bend == Bend::Strobe {
+        if skew == Skew::Strobe {
             // A clock that was set back is frozen, so its lead keeps shrinking.
             self.strobe();
-            thread::sleep(bend.settling());
+            thread::sleep(skew.settling());
         }
-        for _ in 0..SHOWN_LOOKS {
-            self.read(bend, PATIENCE);
+        for _ in 0..READINGS_MAX {
+            self.read(skew, TIMEOUT);
             let mut evidence = Evidence::default();
-            self.weigh(bend, &mut evidence);
+            self.add_evidence(skew, &mut evidence);
             if evidence.is_proof() {
                 break;
             }
-            thread::sleep(bend.settling());
+            thread::sleep(skew.settling());
         }
     }
 
     /// Records whether a process has read the virtual clock. Half of the time, a strobing clock is correct.
-    fn note_seen(&mut self, bend: Bend) {
+    fn note_seen(&mut self, skew: Skew) {
         let clock = self
             .control
             .as_virtual()
-            .filter(|_| bend != Bend::Strobe || self.ahead);
+            .filter(|_| skew != Skew::Strobe || self.ahead);
         self.seen_ns = self.seen_ns.or_else(|| clock?.seen_skew());
     }
 
     fn strobe(&mut self) {
-        self.note_seen(Bend::Strobe);
+        self.note_seen(Skew::Strobe);
         let micros = if self.ahead { -STROBE_US } else { STROBE_US };
         // The readings show whether the command was late, or reached another process.
-        let _ = self.control.execute(ClockCommand::Jump(micros), PATIENCE);
+        let _ = self.control.execute(ClockCommand::Jump(micros), TIMEOUT);
         self.ahead = !self.ahead;
     }
 
-    fn read(&mut self, bend: Bend, patience: Duration) {
-        self.note_seen(bend);
+    fn read(&mut self, skew: Skew, timeout: Duration) {
+        self.note_seen(skew);
         // A clock that is unreadable now, such as that of a paused node, may be readable later.
-        if let Ok(reading) = self.control.execute(ClockCommand::Show, patience)
-            && reading.pid == self.bent.pid
+        if let Ok(reading) = self.control.execute(ClockCommand::Show, timeout)
+            && reading.pid == self.skewed.pid
         {
             self.readings.push(reading);
         }
     }
 
     /// Checks the readings against the confirmation rule of this module.
-    fn weigh(&self, bend: Bend, evidence: &mut Evidence) {
-        let gains: Vec<(Bounds, Bounds)> = [self.bent]
+    fn add_evidence(&self, skew: Skew, evidence: &mut Evidence) {
+        let gains: Vec<(Bounds, Bounds)> = [self.skewed]
             .iter()
             .chain(&self.readings)
-            .map(|reading| (reading.gained_since(&self.before), self.expected(bend, reading)))
+            .map(|reading| (reading.gained_since(&self.before), self.expected(skew, reading)))
             .collect();
         let node = self.node;
         let ms = |us: f64| us / 1e3;
         if self.control.as_virtual().is_some() {
-            let clock = match bend {
-                Bend::Rate(_) => "clock",
-                Bend::Jump(_) | Bend::Strobe => "wall clock",
+            let clock = match skew {
+                Skew::Rate(_) => "clock",
+                Skew::Jump(_) | Skew::Strobe => "wall clock",
             };
             let sentence = match self.seen_ns {
                 Some(ns) => format!(
@@ -395,7 +401,7 @@ impl Struck {
             };
             evidence.add(self.seen_ns.is_some(), sentence);
         }
-        if bend == Bend::Strobe {
+        if skew == Skew::Strobe {
             // Ahead at some time, and not at another.
             let most = gains
                 .iter()
@@ -411,11 +417,11 @@ impl Struck {
                 ms(least),
                 gains.len()
             );
-            return evidence.add(most - least > SHOWN_US, sentence);
+            return evidence.add(most - least > DETECTABLE_US, sentence);
         }
         for (gained, expected) in &gains {
-            let contradicts =
-                gained.max_us < expected.min_us - SLACK_US || gained.min_us > expected.max_us + SLACK_US;
+            let contradicts = gained.max_us < expected.min_us - TOLERANCE_US
+                || gained.min_us > expected.max_us + TOLERANCE_US;
             if contradicts {
                 let sentence = format!(
                     "the clock of {node} gained {:.1} to {:.1} ms, expected {:.1} to {:.1} ms",
@@ -437,16 +443,16 @@ impl Struck {
             ms(distance(furthest)),
             gains.len()
         );
-        evidence.add(distance(furthest) > SHOWN_US, sentence);
+        evidence.add(distance(furthest) > DETECTABLE_US, sentence);
     }
 
     /// The bounds of the expected offset at a reading. The times of both the reading and the injection are known only
     /// as intervals.
-    fn expected(&self, bend: Bend, reading: &ClockReading) -> Bounds {
+    fn expected(&self, skew: Skew, reading: &ClockReading) -> Bounds {
         let micros = |span: Duration| span.as_secs_f64() * 1e6;
-        let soonest = micros(reading.sent.saturating_duration_since(self.bent.received));
-        let latest = micros(reading.received.saturating_duration_since(self.bent.sent));
-        let gain_us = |after_us| bend.gain_us(after_us, self.control.can_go_backward());
+        let soonest = micros(reading.sent.saturating_duration_since(self.skewed.received));
+        let latest = micros(reading.received.saturating_duration_since(self.skewed.sent));
+        let gain_us = |after_us| skew.gain_us(after_us, self.control.can_go_backward());
         let (a, b) = (gain_us(soonest), gain_us(latest));
         Bounds {
             min_us: a.min(b),
@@ -465,9 +471,9 @@ fn virtual_jump_us(seed: u64) -> i64 {
 /// Reads the clock of a process that may have just started. Until it listens, its socket is missing or belongs to the
 /// previous incarnation.
 fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        match control.execute(ClockCommand::Show, PATIENCE) {
+        match control.execute(ClockCommand::Show, TIMEOUT) {
             Err(error)
                 if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound)
                     && Instant::now() < deadline =>
@@ -482,12 +488,12 @@ fn first_reading(control: &ClockControl) -> io::Result<ClockReading> {
 /// Reads a clock once it is advancing. If the node was paused when an earlier backward jump ended, its clock may still
 /// be frozen, and a new offset would be indistinguishable from the old one.
 fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
-    let deadline = Instant::now() + Duration::from_micros(JUMP_US.unsigned_abs()) + PATIENCE;
+    let deadline = Instant::now() + Duration::from_micros(JUMP_US.unsigned_abs()) + TIMEOUT;
     let mut before = first_reading(control)?;
     while !control.can_go_backward() && Instant::now() < deadline {
         thread::sleep(LISTEN_POLL);
-        let reading = control.execute(ClockCommand::Show, PATIENCE)?;
-        if reading.gained_since(&before).max_us > -SLACK_US {
+        let reading = control.execute(ClockCommand::Show, TIMEOUT)?;
+        if reading.gained_since(&before).max_us > -TOLERANCE_US {
             return Ok(reading);
         }
         before = reading;
@@ -496,18 +502,18 @@ fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
 }
 
 /// Reads the clocks, and strobes them if required, until a stop is requested.
-fn watch(mut struck: Vec<Struck>, bend: Bend, stop: &StopRequest) -> Vec<Struck> {
+fn watch(mut targets: Vec<Target>, skew: Skew, stop: &StopRequest) -> Vec<Target> {
     let mut strobe_at = Instant::now() + STROBE_INTERVAL;
     loop {
         let stopped = stop.wait(READ_INTERVAL);
-        for struck in &mut struck {
-            struck.read(bend, READ_INTERVAL);
+        for target in &mut targets {
+            target.read(skew, READ_INTERVAL);
         }
         if stopped {
-            return struck;
+            return targets;
         }
-        if bend == Bend::Strobe && Instant::now() >= strobe_at {
-            struck.iter_mut().for_each(Struck::strobe);
+        if skew == Skew::Strobe && Instant::now() >= strobe_at {
+            targets.iter_mut().for_each(Target::strobe);
             strobe_at = Instant::now() + STROBE_INTERVAL;
         }
     }
@@ -523,7 +529,7 @@ mod tests {
 
     /// Whether the readings prove the skew. Each is the time since the skew in milliseconds, and the clock's gain in
     /// microseconds.
-    fn proven(bend: Bend, gains: &[(u64, i64)]) -> bool {
+    fn confirmed(skew: Skew, gains: &[(u64, i64)]) -> bool {
         let origin = Instant::now();
         let reading = |after_ms: u64, gained_us: i64| {
             let sent = origin + Duration::from_millis(10 + after_ms);
@@ -535,7 +541,7 @@ mod tests {
                 time_us: (1_000_000 + passed_us + gained_us).unsigned_abs(),
             }
         };
-        let struck = Struck {
+        let target = Target {
             node: Node(1),
             control: ClockControl::at("clock".into()),
             before: ClockReading {
@@ -543,7 +549,7 @@ mod tests {
                 received: origin + Duration::from_micros(50),
                 ..reading(0, 0)
             },
-            bent: reading(gains[0].0, gains[0].1),
+            skewed: reading(gains[0].0, gains[0].1),
             readings: gains[1..]
                 .iter()
                 .map(|(after, gained)| reading(*after, *gained))
@@ -551,38 +557,41 @@ mod tests {
             ahead: false,
             seen_ns: None,
         };
-        let struck = Struck {
+        let target = Target {
             before: ClockReading {
                 sent: origin,
-                ..struck.before
+                ..target.before
             },
-            ..struck
+            ..target
         };
         let mut evidence = Evidence::default();
-        struck.weigh(bend, &mut evidence);
+        target.add_evidence(skew, &mut evidence);
         evidence.is_proof()
     }
 
     #[test]
-    fn a_wrong_clock_is_proven_only_by_what_it_shows() {
-        let ahead = Bend::Jump(500_000);
-        assert!(proven(ahead, &[(0, 500_000), (900, 500_000)]));
-        assert!(!proven(ahead, &[(0, 0), (900, 0)]), "it never jumped");
+    fn a_skew_is_confirmed_only_by_matching_readings() {
+        let ahead = Skew::Jump(500_000);
+        assert!(confirmed(ahead, &[(0, 500_000), (900, 500_000)]));
+        assert!(!confirmed(ahead, &[(0, 0), (900, 0)]), "it never jumped");
         assert!(
-            !proven(ahead, &[(0, 500_000), (900, 0)]),
+            !confirmed(ahead, &[(0, 500_000), (900, 0)]),
             "it was set right meanwhile"
         );
-        let back = Bend::Jump(-500_000);
-        assert!(proven(back, &[(0, 0), (200, -200_000), (900, -500_000)]));
-        assert!(!proven(back, &[(0, 0), (3, -3_000)]), "too soon to tell");
-        assert!(!proven(back, &[(0, 0), (900, 0)]), "it ran on");
-        let fast = Bend::Rate(1.08);
-        assert!(proven(fast, &[(0, 0), (500, 40_000), (1_000, 80_000)]));
-        assert!(!proven(fast, &[(0, 0), (1_000, 0)]), "it ran at its right rate");
-        assert!(!proven(fast, &[(0, 0), (50, 4_000)]), "too soon to tell");
-        assert!(proven(Bend::Strobe, &[(0, 200_000), (400, 0)]));
+        let back = Skew::Jump(-500_000);
+        assert!(confirmed(back, &[(0, 0), (200, -200_000), (900, -500_000)]));
+        assert!(!confirmed(back, &[(0, 0), (3, -3_000)]), "too soon to tell");
+        assert!(!confirmed(back, &[(0, 0), (900, 0)]), "it ran on");
+        let fast = Skew::Rate(1.08);
+        assert!(confirmed(fast, &[(0, 0), (500, 40_000), (1_000, 80_000)]));
         assert!(
-            !proven(Bend::Strobe, &[(0, 200_000), (400, 200_000)]),
+            !confirmed(fast, &[(0, 0), (1_000, 0)]),
+            "it ran at its right rate"
+        );
+        assert!(!confirmed(fast, &[(0, 0), (50, 4_000)]), "too soon to tell");
+        assert!(confirmed(Skew::Strobe, &[(0, 200_000), (400, 0)]));
+        assert!(
+            !confirmed(Skew::Strobe, &[(0, 200_000), (400, 200_000)]),
             "it never came back"
         );
     }

@@ -67,7 +67,7 @@ impl Commanded {
             FaultVariant::Kill(set) | FaultVariant::Pause(set) => {
                 let mut aim = Aim::new(set, scheduled);
                 let nodes = aim.choose(arena, |node, _| !commands.is_stopped(node))?;
-                aim.tell(&nodes, "stopped", &mut self.choice);
+                aim.report_selection(&nodes, "stopped", &mut self.choice);
                 nodes
             }
             FaultVariant::Action(name) => Vec::from_iter(Action::new(name, scheduled).choose(arena)?),

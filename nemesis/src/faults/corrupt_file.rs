@@ -23,7 +23,7 @@ use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
 
 /// How long a process may take to detect the corruption. It reads its log first, which takes milliseconds.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(2);
 
 /// A file corruption fault.
@@ -31,20 +31,20 @@ pub(super) struct CorruptFile {
     aim: Aim,
     corruption: Corruption,
     seed: u64,
-    struck: Vec<Struck>,
+    targets: Vec<Target>,
     /// The nodes whose original logs cannot be restored.
     kept_down: Vec<Node>,
     seen: Evidence,
 }
 
-struct Struck {
+struct Target {
     node: Node,
     /// The process that was killed.
     before: u32,
     /// `None` once the file is restored, or if there was nothing to corrupt.
     corrupted: Option<Corrupted>,
     /// Whether this fault must restart the node.
-    ours: bool,
+    must_restart: bool,
 }
 
 impl CorruptFile {
@@ -53,27 +53,27 @@ impl CorruptFile {
             aim,
             corruption,
             seed: scheduled.seed,
-            struck: Vec::new(),
+            targets: Vec::new(),
             kept_down: Vec::new(),
             seen: Evidence::default(),
         }
     }
 
-    fn strike(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
+    fn inject(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
         let before = match arena.nodes.kill(node) {
             Ok(killed) => killed.pid,
-            Err(ProcessError::Died(death)) => {
+            Err(ProcessError::Died(exit)) => {
                 self.seen
-                    .add(false, format!("{death}; its log could not be corrupted"));
+                    .add(false, format!("{exit}; its log could not be corrupted"));
                 return Ok(());
             }
             Err(error) => return Err(error.into()),
         };
-        self.struck.push(Struck {
+        self.targets.push(Target {
             node,
             before,
             corrupted: None,
-            ours: true,
+            must_restart: true,
         });
         let Some(corrupted) = disk(arena, node)?.corrupt(self.corruption, self.seed)? else {
             self.seen.add(
@@ -87,24 +87,24 @@ impl CorruptFile {
             corrupted.description
         );
         self.seen.sentences.push(sentence);
-        if let Some(last) = self.struck.last_mut() {
+        if let Some(last) = self.targets.last_mut() {
             last.corrupted = Some(corrupted);
         }
         disk(arena, node)?.mark_logs(super::log_mark(arena, node));
         arena.nodes.start(node)?;
-        self.see_it_end(arena, node)
+        self.await_exit(arena, node)
     }
 
     /// Waits for the process to exit, and kills it if it does not.
-    fn see_it_end(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
-        let deadline = Instant::now() + real(PATIENCE);
+    fn await_exit(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
+        let deadline = Instant::now() + real(TIMEOUT);
         while Instant::now() < deadline {
-            if let NodeState::Died(death) = arena.nodes.state(node)? {
-                let noticed = arena.nodes.is_exit_explained(&death);
+            if let NodeState::Died(exit) = arena.nodes.state(node)? {
+                let noticed = arena.nodes.is_exit_explained(&exit);
                 self.seen
-                    .add_death(arena, "started with the corrupted file", &death);
-                if let Some(last) = self.struck.last_mut() {
-                    last.ours = noticed;
+                    .add_exit(arena, "started with the corrupted file", &exit);
+                if let Some(last) = self.targets.last_mut() {
+                    last.must_restart = noticed;
                 }
                 return Ok(());
             }
@@ -112,7 +112,7 @@ impl CorruptFile {
         }
         let sentence = format!(
             "{node} did not exit within {} s of starting with the corrupted file, and was killed",
-            PATIENCE.as_secs()
+            TIMEOUT.as_secs()
         );
         self.seen.add(false, sentence);
         match arena.nodes.kill(node) {
@@ -134,16 +134,17 @@ impl Fault for CorruptFile {
             free && matches!(state, NodeState::Running { .. })
         };
         for node in self.aim.choose(arena, fits)? {
-            self.strike(arena, node)?;
+            self.inject(arena, node)?;
         }
-        Ok(self.struck.iter().map(|struck| struck.node).collect())
+        Ok(self.targets.iter().map(|target| target.node).collect())
     }
 
     fn evidence_during(&mut self, _arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = self.seen.clone();
-        let struck: Vec<Node> = self.struck.iter().map(|struck| struck.node).collect();
-        self.aim.tell(&struck, "given a corrupted log", &mut evidence);
-        if self.struck.is_empty() {
+        let targets: Vec<Node> = self.targets.iter().map(|target| target.node).collect();
+        self.aim
+            .report_selection(&targets, "given a corrupted log", &mut evidence);
+        if self.targets.is_empty() {
             evidence.add(false, "no log was corrupted: no node was running".to_owned());
         }
         Ok(evidence)
@@ -151,27 +152,27 @@ impl Fault for CorruptFile {
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
-        for struck in self.struck.iter_mut().filter(|struck| struck.ours) {
-            let disk = disk(arena, struck.node)?;
-            if let Some(corrupted) = struck.corrupted.take()
+        for target in self.targets.iter_mut().filter(|target| target.must_restart) {
+            let disk = disk(arena, target.node)?;
+            if let Some(corrupted) = target.corrupted.take()
                 && !disk.restore(&corrupted)
             {
                 // The node must not run on the modified file, because the harness would be the cause of any anomaly.
-                struck.ours = false;
-                self.kept_down.push(struck.node);
+                target.must_restart = false;
+                self.kept_down.push(target.node);
                 let sentence = format!(
                     "{} modified the corrupted file, so it could not be restored",
-                    struck.node
+                    target.node
                 );
                 self.seen.add(false, sentence);
                 continue;
             }
-            let restarted = match arena.nodes.state(struck.node) {
-                Ok(NodeState::Down | NodeState::Died(_)) => arena.nodes.start(struck.node).map(|_| ()),
+            let restarted = match arena.nodes.state(target.node) {
+                Ok(NodeState::Down | NodeState::Died(_)) => arena.nodes.start(target.node).map(|_| ()),
                 Ok(_) => Ok(()),
                 Err(error) => Err(error),
             };
-            struck.ours = restarted.is_err();
+            target.must_restart = restarted.is_err();
             first_error = first_error.and(restarted.map_err(FaultError::from));
         }
         first_error
@@ -183,8 +184,8 @@ impl Fault for CorruptFile {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for struck in &self.struck {
-            evidence.extend(super::runs_again(arena, struck.node, struck.before)?);
+        for target in &self.targets {
+            evidence.extend(super::runs_again(arena, target.node, target.before)?);
         }
         Ok(evidence)
     }

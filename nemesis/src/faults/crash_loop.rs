@@ -27,7 +27,7 @@ const KILLS_MIN: usize = 2;
 /// The polling interval while a loop has too few kills.
 const POLL: Duration = Duration::from_millis(5);
 /// The limit on that wait, which is several times the longest cycle.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A crash loop.
 pub(super) struct CrashLoop {
@@ -73,11 +73,11 @@ impl CrashLoop {
                 (_, NodeState::Running { .. } | NodeState::Paused { .. }) => {
                     match arena.nodes.kill(it.node) {
                         Ok(killed) => it.killed.push(killed.pid),
-                        Err(ProcessError::Died(death)) => {
+                        Err(ProcessError::Died(exit)) => {
                             // A disk fault may restart it.
-                            it.held = arena.nodes.is_exit_explained(&death);
+                            it.held = arena.nodes.is_exit_explained(&exit);
                             if !it.held {
-                                self.died.push(*death);
+                                self.died.push(*exit);
                             }
                             continue;
                         }
@@ -124,7 +124,7 @@ impl Fault for CrashLoop {
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        let deadline = Instant::now() + real(PATIENCE);
+        let deadline = Instant::now() + real(TIMEOUT);
         while self.died.is_empty()
             && self
                 .loops
@@ -160,11 +160,12 @@ impl Fault for CrashLoop {
                 it.node
             ));
         }
-        for death in &self.died {
-            evidence.add(false, format!("in a crash loop, {death}"));
+        for exit in &self.died {
+            evidence.add(false, format!("in a crash loop, {exit}"));
         }
-        let struck: Vec<Node> = self.loops.iter().map(|it| it.node).collect();
-        self.aim.tell(&struck, "killed repeatedly", &mut evidence);
+        let targets: Vec<Node> = self.loops.iter().map(|it| it.node).collect();
+        self.aim
+            .report_selection(&targets, "killed repeatedly", &mut evidence);
         if self.loops.is_empty() {
             evidence.add(false, "no node was killed: none was alive".to_owned());
         }

@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 
+use super::firewall_rules::FirewallRules;
 use super::partition::{evidence_of_healing, probe};
-use super::treated::Treated;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::conductor::StopRequest;
 use crate::firewall::{Firewall, FirewallAction};
@@ -44,7 +44,7 @@ type Flapped = (Links, Result<(), FaultError>);
 /// The links and their observations.
 #[derive(Clone, Debug)]
 struct Links {
-    drops: Treated,
+    drops: FirewallRules,
     seen: Seen,
 }
 
@@ -101,7 +101,7 @@ impl Fault for Flapping {
         let mut rng = rng::from_seed(self.seed);
         self.grudge = flapping_links(&arena.links(), &mut rng);
         let (with_workloads, _) = workloads::place(&self.grudge, arena, self.seed);
-        let drops = Treated::by_grudge(FirewallAction::Sever, &with_workloads, arena.network)?;
+        let drops = FirewallRules::by_grudge(FirewallAction::Sever, &with_workloads, arena.network)?;
         let seen = Seen {
             grudge: self.grudge.clone(),
             downs: 1,
@@ -123,7 +123,7 @@ impl Fault for Flapping {
         std::mem::replace(&mut self.failed, Ok(()))?;
         let mut evidence = Evidence::default();
         match &self.links {
-            Some(links) => links.seen.weigh(arena.network.nodes(), &mut evidence),
+            Some(links) => links.seen.add_evidence(arena.network.nodes(), &mut evidence),
             None => evidence.add(false, "no link flapped".to_owned()),
         }
         Ok(evidence)
@@ -132,7 +132,7 @@ impl Fault for Flapping {
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         self.join();
         match &mut self.links {
-            Some(links) => links.drops.lift(arena.network),
+            Some(links) => links.drops.remove(arena.network),
             None => Ok(()),
         }
     }
@@ -150,16 +150,16 @@ impl Links {
         let mut hold = || Duration::from_millis(rng::between(HOLD_MS.0, HOLD_MS.1, &mut rng));
         let mut stopped = Ok(false);
         while let Ok(false) = stopped {
-            stopped = self.look_down(network, stop, hold());
+            stopped = self.keep_down(network, stop, hold());
             if let Ok(false) = stopped {
-                stopped = self.look_up(network, stop, hold());
+                stopped = self.keep_up(network, stop, hold());
             }
         }
         (self, stopped.map(|_| ()))
     }
 
     /// Keeps the links down for `hold`. Returns whether a stop was requested.
-    fn look_down(
+    fn keep_down(
         &mut self,
         network: &Network,
         stop: &StopRequest,
@@ -187,8 +187,8 @@ impl Links {
     }
 
     /// Brings the links up for `hold`, and takes them down again unless a stop was requested. Returns whether it was.
-    fn look_up(&mut self, network: &Network, stop: &StopRequest, hold: Duration) -> Result<bool, FaultError> {
-        self.drops.lift(network)?;
+    fn keep_up(&mut self, network: &Network, stop: &StopRequest, hold: Duration) -> Result<bool, FaultError> {
+        self.drops.remove(network)?;
         self.seen.ups += 1;
         let stopped = stop.wait(hold);
         for round in probe(network, Channel::Cuts, |_, _| true)?.0 {
@@ -205,7 +205,7 @@ impl Links {
 impl Seen {
     /// Records the directions that delivered a probe. Flapping links count only while they are up.
     fn note_passed(&mut self, nodes: &[Node], round: &ProbeRound<'_>, up: bool) {
-        for (from, to) in ways(nodes) {
+        for (from, to) in directions(nodes) {
             let ends = (Endpoint::Node(from), Endpoint::Node(to));
             if (up || !self.grudge.drops(to, from)) && round.arrived(ends.0, ends.1) {
                 self.passed.insert(ends);
@@ -214,13 +214,13 @@ impl Seen {
     }
 
     /// Checks the observations against the confirmation rule of this module.
-    fn weigh(&self, nodes: &[Node], evidence: &mut Evidence) {
+    fn add_evidence(&self, nodes: &[Node], evidence: &mut Evidence) {
         let Self { downs, ups, .. } = self;
         for (from, to) in &self.leaked {
             let sentence = format!("a probe from {from} reached {to} while their link was down");
             evidence.add(false, sentence);
         }
-        for (from, to) in ways(nodes) {
+        for (from, to) in directions(nodes) {
             let flaps = self.grudge.drops(to, from);
             let passed = self.passed.contains(&(Endpoint::Node(from), Endpoint::Node(to)));
             if flaps && !self.down.contains(&(to, from)) {
@@ -246,7 +246,7 @@ impl Seen {
     }
 }
 
-fn ways(nodes: &[Node]) -> impl Iterator<Item = (Node, Node)> {
+fn directions(nodes: &[Node]) -> impl Iterator<Item = (Node, Node)> {
     let from = nodes.iter().copied();
     from.flat_map(move |from| {
         let others = nodes.iter().copied().filter(move |to| *to != from);
@@ -259,30 +259,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flapping_is_proven_only_if_each_way_was_down_and_up() {
+    fn flapping_is_confirmed_only_if_each_direction_was_down_and_up() {
         let (a, b, c) = (Node(1), Node(2), Node(3));
         let nodes = [a, b, c];
         let mut grudge = Grudge::default();
         grudge.cut(a, b);
-        let proven = |change: &dyn Fn(&mut Seen)| {
+        let confirmed = |change: &dyn Fn(&mut Seen)| {
             let mut seen = Seen {
                 grudge: grudge.clone(),
                 down: [(a, b), (b, a)].into(),
-                passed: ways(&nodes)
+                passed: directions(&nodes)
                     .map(|(from, to)| (Endpoint::Node(from), Endpoint::Node(to)))
                     .collect(),
                 ..Seen::default()
             };
             change(&mut seen);
             let mut evidence = Evidence::default();
-            seen.weigh(&nodes, &mut evidence);
+            seen.add_evidence(&nodes, &mut evidence);
             evidence.is_proof()
         };
-        let way = |from, to| (Endpoint::Node(from), Endpoint::Node(to));
-        assert!(proven(&|_| {}));
-        assert!(!proven(&|seen| _ = seen.down.remove(&(b, a))));
-        assert!(!proven(&|seen| _ = seen.passed.remove(&way(a, b))));
-        assert!(!proven(&|seen| _ = seen.passed.remove(&way(c, b))));
-        assert!(!proven(&|seen| _ = seen.leaked.insert((a, b))));
+        let direction = |from, to| (Endpoint::Node(from), Endpoint::Node(to));
+        assert!(confirmed(&|_| {}));
+        assert!(!confirmed(&|seen| _ = seen.down.remove(&(b, a))));
+        assert!(!confirmed(&|seen| _ = seen.passed.remove(&direction(a, b))));
+        assert!(!confirmed(&|seen| _ = seen.passed.remove(&direction(c, b))));
+        assert!(!confirmed(&|seen| _ = seen.leaked.insert((a, b))));
     }
 }

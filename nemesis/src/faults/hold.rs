@@ -136,7 +136,8 @@ impl Fault for Hold {
             ),
             (packets, _) => evidence.add(true, format!("{packets} packets were held {links}")),
         }
-        self.aim.tell(&self.nodes, "given held links", &mut evidence);
+        self.aim
+            .report_selection(&self.nodes, "given held links", &mut evidence);
         Ok(evidence)
     }
 

@@ -1,6 +1,6 @@
 //! Impaired links: packets between nodes are delayed, reordered, duplicated or corrupted.
 //!
-//! [`super::sightings`] has the confirmation rules. After healing, all probes must arrive promptly, in order and
+//! [`super::observations`] has the confirmation rules. After healing, all probes must arrive promptly, in order and
 //! exactly once.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
-use super::sightings::{Sightings, Way};
+use super::observations::{Direction, Observations};
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
 use crate::impair::{DelayDistribution, Effect};
@@ -34,12 +34,12 @@ const DELAY_ROUNDS: u64 = 10;
 /// The approximate number of probes per round.
 const BATCH: u64 = 800;
 /// The timeout of a probe, in addition to its delay. Delivery takes microseconds, except on an overloaded machine.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of rounds that may have an unexplained loss, because the kernel can drop a datagram under memory
 /// pressure.
 const SPARE_ROUNDS: u32 = 2;
 /// The polling interval while waiting for probes.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL: Duration = Duration::from_millis(10);
 /// The maximum number of attempts to confirm the healing. A busy machine also delays datagrams.
 const ATTEMPTS: usize = 10;
 
@@ -49,12 +49,12 @@ pub(super) struct Impaired {
     effect: Effect,
     leaderless: bool,
     /// The targeted nodes.
-    struck: Vec<Node>,
+    targets: Vec<Node>,
     /// The nodes whose incoming packets are impaired, each with the senders.
     plan: Vec<(Node, Vec<Node>)>,
     /// The number of datagrams that each node had rejected before the fault.
     refused: BTreeMap<Node, u64>,
-    in_force: bool,
+    is_active: bool,
     has_traffic: bool,
 }
 
@@ -64,40 +64,40 @@ impl Impaired {
             effect: effect(scheduled.variant),
             scheduled,
             leaderless: false,
-            struck: Vec::new(),
+            targets: Vec::new(),
             plan: Vec::new(),
             refused: BTreeMap::new(),
-            in_force: false,
+            is_active: false,
             has_traffic: false,
         }
     }
 
-    fn ways(&self) -> Vec<Way> {
-        let ways = self
+    fn directions(&self) -> Vec<Direction> {
+        let directions = self
             .plan
             .iter()
             .flat_map(|(to, sources)| sources.iter().map(|from| (*from, *to)));
-        ways.collect()
+        directions.collect()
     }
 
-    /// Sends probes in all directions, and receives until no more can arrive. If `damaging`, some may be corrupted, and
-    /// the nodes' kernels count those. A round with other losses decrements `spare`, and is added to `sightings` only
+    /// Sends probes in all directions, and receives until no more can arrive. If `may_corrupt`, some may be corrupted, and
+    /// the nodes' kernels count those. A round with other losses decrements `spare`, and is added to `observations` only
     /// if that is already 0.
-    fn look(
+    fn observe(
         &self,
         arena: Arena<'_>,
         batch: u64,
-        damaging: bool,
+        may_corrupt: bool,
         spare: &mut u32,
-        sightings: &mut Sightings,
+        observations: &mut Observations,
     ) -> Result<(), FaultError> {
         let network = arena.network;
         let before = refused(network)?;
         let round = network.probe_often(self.effect.channel(), batch);
         let mut round = round.map_err(FaultError::Probe)?;
-        let deadline = Instant::now() + self.longest() + real(PATIENCE);
+        let deadline = Instant::now() + self.longest() + real(TIMEOUT);
         loop {
-            round.listen(LOOK).map_err(FaultError::Probe)?;
+            round.listen(POLL).map_err(FaultError::Probe)?;
             let lacking = |to: &Node| -> u64 {
                 let others = network.nodes().iter().filter(|from| *from != to);
                 let from = others
@@ -106,7 +106,7 @@ impl Impaired {
                 from.map(|from| batch - round.arrivals(from, Endpoint::Node(*to)))
                     .sum()
             };
-            let now = if damaging {
+            let now = if may_corrupt {
                 refused(network)?
             } else {
                 before.clone()
@@ -124,8 +124,8 @@ impl Impaired {
             }
         }
         // Wait for duplicates, which arrive just after their originals.
-        round.listen(LOOK).map_err(FaultError::Probe)?;
-        sightings.take(&round, network.nodes());
+        round.listen(POLL).map_err(FaultError::Probe)?;
+        observations.take(&round, network.nodes());
         Ok(())
     }
 
@@ -137,11 +137,11 @@ impl Impaired {
         }
     }
 
-    fn batch(&self, ways: usize) -> u64 {
+    fn batch(&self, directions: usize) -> u64 {
         match self.effect {
             // One would be enough, and each is delayed.
             Effect::Delay(_) => 5,
-            _ => (BATCH / ways.max(1) as u64).clamp(5, 50),
+            _ => (BATCH / directions.max(1) as u64).clamp(5, 50),
         }
     }
 }
@@ -158,56 +158,59 @@ impl Fault for Impaired {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let nodes = arena.network.nodes();
         let of_leader = self.scheduled.variant.aims_at_leader();
-        (self.struck, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
-        let struck = &self.struck;
-        let impaired = |from: &Node, to: &Node| arena.network.affects(struck, *from, *to);
+        (self.targets, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
+        let targets = &self.targets;
+        let impaired = |from: &Node, to: &Node| arena.network.affects(targets, *from, *to);
         let sources = |to: &Node| nodes.iter().copied().filter(|from| impaired(from, to)).collect();
         self.plan = nodes.iter().map(|to| (*to, sources(to))).collect();
         self.refused = refused(arena.network)?;
-        self.in_force = true;
+        self.is_active = true;
         let results = parallel::for_each(&arena.network.hosts(), |to| {
-            let sources = arena.network.affected_peers(*to, &self.struck);
+            let sources = arena.network.affected_peers(*to, &self.targets);
             // Each node has its own random stream.
             let rng = rng::from_seed_and_stream(self.scheduled.seed, u64::from(to.0));
             Ok(arena.network.impairer(*to).add(self.effect, &sources, rng)?)
         });
         results.into_iter().collect::<Result<Vec<()>, _>>()?;
-        Ok(self.struck.clone())
+        Ok(self.targets.clone())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        let ways = self.ways();
-        if ways.is_empty() || !self.in_force {
+        let directions = self.directions();
+        if directions.is_empty() || !self.is_active {
             evidence.add(false, "no link is impaired".to_owned());
             return Ok(evidence);
         }
         // No probe has been sent yet.
         let has_traffic = |host| arena.network.impairer(host).has_traffic(self.effect.channel());
         self.has_traffic = arena.network.hosts().into_iter().any(has_traffic);
-        let mut sightings = Sightings::new(self.effect);
-        let batch = self.batch(ways.len());
-        let damaging = matches!(self.effect, Effect::Corrupt(_));
+        let mut observations = Observations::new(self.effect);
+        let batch = self.batch(directions.len());
+        let may_corrupt = matches!(self.effect, Effect::Corrupt(_));
         let mut spare = SPARE_ROUNDS;
         let rounds = match self.effect {
             Effect::Delay(_) => DELAY_ROUNDS,
             _ => DATAGRAMS_MAX.div_ceil(batch),
         };
         for _ in 0..rounds {
-            self.look(arena, batch, damaging, &mut spare, &mut sightings)?;
-            if ways.iter().all(|way| sightings.is_decided(*way)) {
+            self.observe(arena, batch, may_corrupt, &mut spare, &mut observations)?;
+            if directions
+                .iter()
+                .all(|direction| observations.is_decided(*direction))
+            {
                 break;
             }
         }
         let refused = refused(arena.network)?;
-        for (from, to) in ways {
+        for (from, to) in directions {
             let source = arena.network.address(from);
-            let tally = arena.network.impairer(to).counts(self.effect.channel(), source);
+            let counts = arena.network.impairer(to).counts(self.effect.channel(), source);
             let refused = refused[&to] - self.refused[&to];
-            sightings.weigh((from, to), tally, refused, &mut evidence);
+            observations.add_evidence((from, to), counts, refused, &mut evidence);
         }
         if self.leaderless {
-            let sentence = instead_of_leader(&self.struck, "given impaired links");
+            let sentence = instead_of_leader(&self.targets, "given impaired links");
             evidence.sentences.push(sentence);
         }
         Ok(evidence)
@@ -219,7 +222,7 @@ impl Fault for Impaired {
         });
         // The next call retries any removal that failed.
         let first_error = results.into_iter().collect::<Result<Vec<()>, _>>();
-        self.in_force = first_error.is_err();
+        self.is_active = first_error.is_err();
         first_error.map(|_| ())
     }
 
@@ -229,9 +232,9 @@ impl Fault for Impaired {
         let mut evidence = Evidence::default();
         let mut objection = None;
         for _ in 0..ATTEMPTS {
-            let mut sightings = Sightings::new(self.effect);
-            self.look(arena, batch, false, &mut 0, &mut sightings)?;
-            objection = sightings.impairment(nodes);
+            let mut observations = Observations::new(self.effect);
+            self.observe(arena, batch, false, &mut 0, &mut observations)?;
+            objection = observations.impairment(nodes);
             if objection.is_none() {
                 break;
             }

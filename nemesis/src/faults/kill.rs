@@ -13,7 +13,7 @@ pub(super) struct Kill {
     aim: Aim,
     killed: Vec<(Node, Killed)>,
     /// The chosen nodes that crashed before the signal.
-    too_late: Vec<UnexpectedExit>,
+    crashed: Vec<UnexpectedExit>,
     /// The number of files that were erased.
     erased: Option<usize>,
 }
@@ -23,7 +23,7 @@ impl Kill {
         Self {
             aim,
             killed: Vec::new(),
-            too_late: Vec::new(),
+            crashed: Vec::new(),
             erased: None,
         }
     }
@@ -47,9 +47,9 @@ impl Fault for Kill {
             match result {
                 Ok(killed) => self.killed.push((*node, killed)),
                 // A disk fault will restart it.
-                Err(FaultError::Process(ProcessError::Died(death)))
-                    if arena.nodes.is_exit_explained(&death) => {}
-                Err(FaultError::Process(ProcessError::Died(death))) => self.too_late.push(*death),
+                Err(FaultError::Process(ProcessError::Died(exit)))
+                    if arena.nodes.is_exit_explained(&exit) => {}
+                Err(FaultError::Process(ProcessError::Died(exit))) => self.crashed.push(*exit),
                 Err(error) => first_error = first_error.and(Err(error)),
             }
         }
@@ -82,11 +82,11 @@ impl Fault for Kill {
                 format!("the data directory of {node} was erased; files that it had written: {files}"),
             );
         }
-        for death in &self.too_late {
-            evidence.add(false, format!("{death}; it could not be killed"));
+        for exit in &self.crashed {
+            evidence.add(false, format!("{exit}; it could not be killed"));
         }
         let killed: Vec<Node> = self.killed.iter().map(|(node, _)| *node).collect();
-        self.aim.tell(&killed, "killed", &mut evidence);
+        self.aim.report_selection(&killed, "killed", &mut evidence);
         if self.killed.is_empty() {
             evidence.add(
                 false,

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use splitbrain_clock::real;
 
-use super::aim::{find_leaders, instead_of_leader, leader_patience};
-use super::treated::Treated;
+use super::aim::{find_leaders, instead_of_leader, leader_timeout};
+use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::firewall::{Count, Firewall, FirewallAction};
 use crate::network::{Channel, Endpoint, Network};
@@ -29,7 +29,7 @@ const DATAGRAMS_MAX: u64 = 400;
 /// The approximate number of probes that are sent before the counters are read.
 const BATCH: u64 = 1_000;
 /// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of attempts to deliver a whole batch after healing. The kernel can drop a datagram under memory
 /// pressure.
 const ATTEMPTS: usize = 3;
@@ -39,12 +39,12 @@ pub(super) struct Loss {
     variant: LossVariant,
     /// The targets, if the schedule names them.
     named: Vec<Node>,
-    leader_patience: Duration,
+    leader_timeout: Duration,
     /// Whether the fault targets the leader, but none was known.
     leaderless: bool,
     /// The directions that lose packets.
-    ways: BTreeSet<Way>,
-    losses: Option<Treated>,
+    directions: BTreeSet<Direction>,
+    losses: Option<FirewallRules>,
     has_traffic: bool,
 }
 
@@ -56,29 +56,29 @@ struct Sent {
 }
 
 /// One direction of a link: the sender and the receiver.
-type Way = (Node, Node);
+type Direction = (Node, Node);
 
 impl Loss {
     pub(super) fn new(variant: LossVariant, scheduled: &ScheduledFault) -> Self {
         Self {
             variant,
             named: scheduled.nodes.clone(),
-            leader_patience: leader_patience(scheduled),
+            leader_timeout: leader_timeout(scheduled),
             leaderless: false,
-            ways: BTreeSet::new(),
+            directions: BTreeSet::new(),
             losses: None,
             has_traffic: false,
         }
     }
 
     /// Chooses the nodes whose packets are dropped.
-    fn struck(&mut self, arena: Arena<'_>) -> Vec<Node> {
+    fn targets(&mut self, arena: Arena<'_>) -> Vec<Node> {
         let nodes = arena.network.targets();
         match self.variant {
             _ if !self.named.is_empty() => self.named.clone(),
             LossVariant::All10Percent | LossVariant::All30Percent => nodes.to_vec(),
             LossVariant::Leader30Percent => {
-                let leaders = find_leaders(arena, nodes, self.leader_patience);
+                let leaders = find_leaders(arena, nodes, self.leader_timeout);
                 self.leaderless = leaders.is_empty();
                 if leaders.is_empty() {
                     nodes[..1].to_vec()
@@ -90,13 +90,16 @@ impl Loss {
     }
 
     /// The counters of the rule for each lossy direction.
-    fn counts(&self, network: &Network) -> Result<BTreeMap<Way, Count>, FaultError> {
+    fn counts(&self, network: &Network) -> Result<BTreeMap<Direction, Count>, FaultError> {
         let by_address = match &self.losses {
             Some(losses) => losses.counts(network)?,
             None => BTreeMap::new(),
         };
-        let count = |(from, by): &Way| by_address.get(&(*by, network.address(*from))).copied();
-        let counts = self.ways.iter().map(|way| (*way, count(way).unwrap_or_default()));
+        let count = |(from, by): &Direction| by_address.get(&(*by, network.address(*from))).copied();
+        let counts = self
+            .directions
+            .iter()
+            .map(|direction| (*direction, count(direction).unwrap_or_default()));
         Ok(counts.collect())
     }
 }
@@ -111,17 +114,17 @@ impl Fault for Loss {
     }
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        let (nodes, struck) = (arena.network.nodes(), self.struck(arena));
+        let (nodes, targets) = (arena.network.nodes(), self.targets(arena));
         let pairs = nodes.iter().flat_map(|from| nodes.iter().map(|by| (*from, *by)));
-        self.ways = pairs
-            .filter(|(from, by)| arena.network.affects(&struck, *from, *by))
+        self.directions = pairs
+            .filter(|(from, by)| arena.network.affects(&targets, *from, *by))
             .collect();
-        let with_sources = |by: Node| (by, arena.network.affected_peers(by, &struck));
+        let with_sources = |by: Node| (by, arena.network.affected_peers(by, &targets));
         let plan = arena.network.hosts().into_iter().map(with_sources).collect();
-        let treatment = FirewallAction::DropFraction(self.variant.percent());
-        let losses = Treated::new(Firewall::find()?, treatment, plan);
+        let action = FirewallAction::DropFraction(self.variant.percent());
+        let losses = FirewallRules::new(Firewall::find()?, action, plan);
         self.losses.insert(losses).apply(arena.network)?;
-        Ok(struck)
+        Ok(targets)
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
@@ -129,32 +132,33 @@ impl Fault for Loss {
             self.has_traffic = losses.has_traffic(arena.network)?;
         }
         let mut evidence = Evidence::default();
-        let mut sent: BTreeMap<Way, Sent> = BTreeMap::new();
+        let mut sent: BTreeMap<Direction, Sent> = BTreeMap::new();
         let mut counts = BTreeMap::new();
-        let batch = batch(self.ways.len());
+        let batch = batch(self.directions.len());
         for _ in 0..DATAGRAMS_MAX.div_ceil(batch) {
             let round = arena.network.probe_often(Channel::Losses, batch);
             let mut round = round.map_err(FaultError::Probe)?;
             counts = self.counts(arena.network)?;
             // Reading the counters took longer than a delivery, so any missing datagram was lost.
             round.receive().map_err(FaultError::Probe)?;
-            for (from, to) in &self.ways {
+            for (from, to) in &self.directions {
                 let arrived = round.arrivals(Endpoint::Node(*from), Endpoint::Node(*to));
                 let sent = sent.entry((*from, *to)).or_default();
                 sent.arrived += arrived;
                 sent.missing += batch.saturating_sub(arrived);
             }
-            let is_decided =
-                |way: &Way| sent[way].arrived > 0 && sent[way].missing > 0 && counts[way].dropped > 0;
-            if self.ways.iter().all(is_decided) {
+            let is_decided = |direction: &Direction| {
+                sent[direction].arrived > 0 && sent[direction].missing > 0 && counts[direction].dropped > 0
+            };
+            if self.directions.iter().all(is_decided) {
                 break;
             }
         }
-        for way in &self.ways {
-            weigh(
-                *way,
-                sent[way],
-                counts[way],
+        for direction in &self.directions {
+            add_evidence(
+                *direction,
+                sent[direction],
+                counts[direction],
                 self.variant.percent(),
                 &mut evidence,
             );
@@ -170,7 +174,7 @@ impl Fault for Loss {
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         match &mut self.losses {
-            Some(losses) => losses.lift(arena.network),
+            Some(losses) => losses.remove(arena.network),
             None => Ok(()),
         }
     }
@@ -183,7 +187,7 @@ impl Fault for Loss {
         for _ in 0..ATTEMPTS {
             let round = arena.network.probe_often(Channel::Losses, batch);
             lossy = round
-                .and_then(|mut round| round.wait(|_, _| true, real(PATIENCE)))
+                .and_then(|mut round| round.wait(|_, _| true, real(TIMEOUT)))
                 .map_err(FaultError::Probe)?;
             if lossy.is_empty() {
                 evidence.add(
@@ -202,12 +206,12 @@ impl Fault for Loss {
 }
 
 /// The number of probes per direction before the counters are read.
-fn batch(ways: usize) -> u64 {
-    (BATCH / ways.max(1) as u64).clamp(5, 50)
+fn batch(directions: usize) -> u64 {
+    (BATCH / directions.max(1) as u64).clamp(5, 50)
 }
 
 /// Checks one direction against the confirmation rule of this module.
-fn weigh((from, to): Way, sent: Sent, count: Count, percent: u8, evidence: &mut Evidence) {
+fn add_evidence((from, to): Direction, sent: Sent, count: Count, percent: u8, evidence: &mut Evidence) {
     let Sent { arrived, missing } = sent;
     let Count { seen, dropped, .. } = count;
     let share = f64::from(percent) / 100.0;
@@ -236,12 +240,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lossy_way_is_proven_only_by_the_share_that_its_rule_dropped() {
-        let proven = |arrived, missing, seen, dropped| {
+    fn loss_is_confirmed_only_if_the_rule_dropped_the_requested_fraction() {
+        let confirmed = |arrived, missing, seen, dropped| {
             let mut evidence = Evidence::default();
-            let way = (Node(2), Node(1));
-            weigh(
-                way,
+            let direction = (Node(2), Node(1));
+            add_evidence(
+                direction,
                 Sent { arrived, missing },
                 Count {
                     seen,
@@ -253,12 +257,12 @@ mod tests {
             );
             evidence.is_proof()
         };
-        assert!(proven(44, 6, 1_000, 100));
-        assert!(proven(44, 6, 50, 6));
-        assert!(!proven(50, 0, 1_000, 100), "no datagram was lost");
-        assert!(!proven(0, 50, 1_000, 100), "none arrived");
-        assert!(!proven(44, 6, 1_000, 5), "something else lost them");
-        assert!(!proven(44, 6, 1_000, 300), "three in ten");
-        assert!(!proven(44, 6, 10_000, 700), "seven in a hundred");
+        assert!(confirmed(44, 6, 1_000, 100));
+        assert!(confirmed(44, 6, 50, 6));
+        assert!(!confirmed(50, 0, 1_000, 100), "no datagram was lost");
+        assert!(!confirmed(0, 50, 1_000, 100), "none arrived");
+        assert!(!confirmed(44, 6, 1_000, 5), "something else lost them");
+        assert!(!confirmed(44, 6, 1_000, 300), "three in ten");
+        assert!(!confirmed(44, 6, 10_000, 700), "seven in a hundred");
     }
 }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use rand_chacha::ChaCha8Rng;
 
-use super::aim::{find_leaders, instead_of_leader, leader_patience};
+use super::aim::{find_leaders, instead_of_leader, leader_timeout};
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::membership::MembersInForce;
 use crate::node::{Node, names};
@@ -31,11 +31,11 @@ pub(super) struct Membership {
 /// The requested change and its progress.
 struct Change {
     before: MembersInForce,
-    wanted: Vec<Node>,
-    came: Option<MembersInForce>,
+    requested: Vec<Node>,
+    applied: Option<MembersInForce>,
     /// Whether the original membership has been requested again.
-    undone: bool,
-    gone: Option<MembersInForce>,
+    is_reverting: bool,
+    restored: Option<MembersInForce>,
 }
 
 impl Membership {
@@ -61,7 +61,7 @@ impl Membership {
         let may_lead = members.iter().any(|node| voters.contains(node));
         let leaders = match self.variant {
             MembershipVariant::LeaderLeaves if may_lead => {
-                find_leaders(arena, members, leader_patience(&self.scheduled))
+                find_leaders(arena, members, leader_timeout(&self.scheduled))
             }
             _ => Vec::new(),
         };
@@ -115,17 +115,17 @@ impl Fault for Membership {
         };
         let mut changed = self.choose(arena, &before.members);
         changed.sort_unstable();
-        let wanted = toggled(&before.members, &changed);
+        let requested = toggled(&before.members, &changed);
         if changed.is_empty() {
             return Ok(Vec::new());
         }
-        arena.membership.want(&wanted);
+        arena.membership.want(&requested);
         self.change = Some(Change {
             before,
-            wanted,
-            came: None,
-            undone: false,
-            gone: None,
+            requested,
+            applied: None,
+            is_reverting: false,
+            restored: None,
         });
         Ok(changed)
     }
@@ -135,18 +135,18 @@ impl Fault for Membership {
             return Ok(true);
         };
         let now = arena.membership.in_force();
-        let (wanted, after) = match &change.came {
-            _ if !change.undone => (&change.wanted, &change.before),
-            Some(came) => (&change.before.members, came),
+        let (requested, after) = match &change.applied {
+            _ if !change.is_reverting => (&change.requested, &change.before),
+            Some(applied) => (&change.before.members, applied),
             // No node reported the change, but it may be in progress.
             None => return Ok(arena.membership.has_what_is_wanted()),
         };
-        let settled = now.members == *wanted && now.since > after.since;
+        let settled = now.members == *requested && now.since > after.since;
         if settled {
-            *(if change.undone {
-                &mut change.gone
+            *(if change.is_reverting {
+                &mut change.restored
             } else {
-                &mut change.came
+                &mut change.applied
             }) = Some(now);
         }
         Ok(settled)
@@ -158,35 +158,35 @@ impl Fault for Membership {
             evidence.add(false, "no node could join or leave".to_owned());
             return Ok(evidence);
         };
-        match &change.came {
-            Some(came) => {
-                evidence.add(true, said(came, "was"));
+        match &change.applied {
+            Some(applied) => {
+                evidence.add(true, describe(applied, "was"));
                 let now = arena.membership.in_force();
-                if now.members != came.members {
+                if now.members != applied.members {
                     evidence.add(
                         false,
-                        format!("the change did not persist: {}", said(&now, "was")),
+                        format!("the change did not persist: {}", describe(&now, "was")),
                     );
                 }
             }
             None => {
-                let wanted = told(&change.wanted);
-                let sentence = format!("no node reported the membership {wanted} before the timeout");
+                let requested = names_or_none(&change.requested);
+                let sentence = format!("no node reported the membership {requested} before the timeout");
                 evidence.add(false, with_obstacle(sentence, arena));
             }
         }
         if self.leaderless {
             let mut left = change.before.members.clone();
-            left.retain(|node| !change.wanted.contains(node));
+            left.retain(|node| !change.requested.contains(node));
             evidence.sentences.push(instead_of_leader(&left, "removed"));
         }
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        if let Some(change) = self.change.as_mut().filter(|change| !change.undone) {
+        if let Some(change) = self.change.as_mut().filter(|change| !change.is_reverting) {
             arena.membership.want(&change.before.members);
-            change.undone = true;
+            change.is_reverting = true;
         }
         Ok(())
     }
@@ -196,10 +196,10 @@ impl Fault for Membership {
         let Some(change) = &self.change else {
             return Ok(evidence);
         };
-        if let Some(gone) = &change.gone {
-            evidence.add(true, said(gone, "was restored to"));
-        } else if change.came.is_some() {
-            let members = told(&change.before.members);
+        if let Some(restored) = &change.restored {
+            evidence.add(true, describe(restored, "was restored to"));
+        } else if change.applied.is_some() {
+            let members = names_or_none(&change.before.members);
             let sentence = format!("no node reported the restored membership {members} before the timeout");
             evidence.add(false, with_obstacle(sentence, arena));
         }
@@ -210,7 +210,7 @@ impl Fault for Membership {
 fn with_obstacle(sentence: String, arena: Arena<'_>) -> String {
     let mut crashed = arena.nodes.nodes();
     crashed.retain(
-        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(death)) if !arena.nodes.is_exit_explained(&death)),
+        |node| matches!(arena.nodes.state(*node), Ok(NodeState::Died(exit)) if !arena.nodes.is_exit_explained(&exit)),
     );
     if !crashed.is_empty() {
         return format!("{sentence}: {} crashed", names(&crashed));
@@ -222,7 +222,7 @@ fn with_obstacle(sentence: String, arena: Arena<'_>) -> String {
 }
 
 /// The nodes' names, for sentences.
-fn told(members: &[Node]) -> String {
+fn names_or_none(members: &[Node]) -> String {
     match members.is_empty() {
         true => "none".to_owned(),
         false => names(members),
@@ -230,13 +230,13 @@ fn told(members: &[Node]) -> String {
 }
 
 /// A sentence with the membership that a node reported.
-fn said(in_force: &MembersInForce, were: &str) -> String {
+fn describe(in_force: &MembersInForce, were: &str) -> String {
     let MembersInForce {
         members,
         since,
         said_by,
     } = in_force;
-    let members = told(members);
+    let members = names_or_none(members);
     match said_by {
         Some(node) => format!("{node} reported that as of version {since} the membership {were} {members}"),
         None => format!("a majority reported that the membership {were} {members}"),
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_that_are_named_leave_and_others_join() {
+    fn named_members_leave_and_other_named_nodes_join() {
         let members = Node::range(3);
         assert_eq!(toggled(&members, &[Node(4)]), Node::range(4));
         assert_eq!(toggled(&members, &[Node(3)]), Node::range(2));
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn each_variant_lets_go_whom_it_says() {
+    fn each_variant_chooses_the_expected_nodes() {
         let (members, spare) = (Node::range(3), [Node(4)]);
         for seed in 0..20 {
             let chosen = |variant, leaders: &[Node]| {

@@ -18,18 +18,18 @@ use crate::node::Node;
 use crate::process::{Cause, LATE_EXIT, LogMark, Memory, NodeState, ProcessError, UnexpectedExit};
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
-const LAST_GASP: Duration = Duration::from_millis(50);
+const EXIT_WAIT: Duration = Duration::from_millis(50);
 /// The limit on that wait on a busy machine, where it continues while any thread of the process is runnable.
-const LAST_GASP_MAX: Duration = Duration::from_secs(2);
+const EXIT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A memory exhaustion fault.
 pub(super) struct NoMemory {
     aim: Aim,
     /// The affected nodes and processes, until they are healed.
-    struck: Vec<(Node, u32)>,
+    targets: Vec<(Node, u32)>,
     healed: Vec<(Node, u32)>,
     /// The chosen nodes that crashed before the injection.
-    too_late: Vec<UnexpectedExit>,
+    crashed: Vec<UnexpectedExit>,
     /// The end of each chosen node's logs at the injection.
     logs: Vec<(Node, LogMark)>,
     /// The healed processes that may still exit, each with its deadline.
@@ -43,9 +43,9 @@ impl NoMemory {
     pub(super) fn new(aim: Aim) -> Self {
         Self {
             aim,
-            struck: Vec::new(),
+            targets: Vec::new(),
             healed: Vec::new(),
-            too_late: Vec::new(),
+            crashed: Vec::new(),
             logs: Vec::new(),
             exiting: Vec::new(),
             after: Evidence::default(),
@@ -61,7 +61,7 @@ impl NoMemory {
             .any(|line| Cause::Memory.is_named_in(&line))
     }
 
-    fn look(
+    fn observe_limit(
         &self,
         arena: Arena<'_>,
         node: Node,
@@ -97,8 +97,8 @@ impl NoMemory {
                 };
                 evidence.add(denied == processes, format!("{who} had {mapped} bytes and {got}"));
             }
-            Err(ProcessError::Died(death)) if death.pid == pid => {
-                evidence.add_death(arena, "under the memory limit", &death);
+            Err(ProcessError::Died(exit)) if exit.pid == pid => {
+                evidence.add_exit(arena, "under the memory limit", &exit);
             }
             // Another fault ended it.
             Ok(_) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {
@@ -113,9 +113,9 @@ impl NoMemory {
     }
 
     /// Waits until the processes whose allocations failed have exited or become idle.
-    fn await_last_gasps(&self, arena: Arena<'_>) {
-        thread::sleep(real(LAST_GASP));
-        let deadline = Instant::now() + real(LAST_GASP_MAX);
+    fn await_exits(&self, arena: Arena<'_>) {
+        thread::sleep(real(EXIT_WAIT));
+        let deadline = Instant::now() + real(EXIT_WAIT_MAX);
         for (node, pid) in &self.healed {
             let is_busy = || {
                 let states = arena.nodes.thread_states(*node);
@@ -130,7 +130,7 @@ impl NoMemory {
     fn start_again(&self, arena: Arena<'_>) -> Result<(), FaultError> {
         for (node, pid) in &self.healed {
             match arena.nodes.state(*node)? {
-                NodeState::Died(death) if must_restart(arena, &death, *pid) => {
+                NodeState::Died(exit) if must_restart(arena, &exit, *pid) => {
                     arena.nodes.start(*node)?;
                 }
                 _ => {}
@@ -150,8 +150,8 @@ impl NoMemory {
                 Ok(memory) => evidence.add(true, format!("{node} restarted as process {}", memory.pid)),
                 // Another fault keeps it down.
                 Err(ProcessError::NotRunning(_)) => {}
-                Err(ProcessError::Died(death)) => {
-                    evidence.add_death(arena, "after the memory limit was lifted", &death);
+                Err(ProcessError::Died(exit)) => {
+                    evidence.add_exit(arena, "after the memory limit was lifted", &exit);
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -166,18 +166,18 @@ impl Fault for NoMemory {
         for node in self.aim.choose(arena, is_running)? {
             self.logs.push((node, super::log_mark(arena, node)));
             match arena.nodes.deny_memory(node) {
-                Ok(pid) => self.struck.push((node, pid)),
+                Ok(pid) => self.targets.push((node, pid)),
                 // Another fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
-                Err(ProcessError::Died(death)) => self.too_late.push(*death),
+                Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => {}
+                Err(ProcessError::Died(exit)) => self.crashed.push(*exit),
                 Err(error) => return Err(error.into()),
             }
         }
-        Ok(self.struck.iter().map(|(node, _)| *node).collect())
+        Ok(self.targets.iter().map(|(node, _)| *node).collect())
     }
 
     fn keep_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        for (node, _) in &self.struck {
+        for (node, _) in &self.targets {
             match arena.nodes.limit_new_programs(*node) {
                 Ok(()) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {}
                 Err(error) => return Err(error.into()),
@@ -188,15 +188,16 @@ impl Fault for NoMemory {
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for (node, pid) in &self.struck {
-            self.look(arena, *node, *pid, &mut evidence)?;
+        for (node, pid) in &self.targets {
+            self.observe_limit(arena, *node, *pid, &mut evidence)?;
         }
-        for death in &self.too_late {
-            evidence.add(false, format!("{death}; it could not be denied memory"));
+        for exit in &self.crashed {
+            evidence.add(false, format!("{exit}; it could not be denied memory"));
         }
-        let struck: Vec<Node> = self.struck.iter().map(|(node, _)| *node).collect();
-        self.aim.tell(&struck, "denied memory", &mut evidence);
-        if self.struck.is_empty() {
+        let targets: Vec<Node> = self.targets.iter().map(|(node, _)| *node).collect();
+        self.aim
+            .report_selection(&targets, "denied memory", &mut evidence);
+        if self.targets.is_empty() {
             evidence.add(false, "no node was denied memory: none was running".to_owned());
         }
         Ok(evidence)
@@ -204,19 +205,19 @@ impl Fault for NoMemory {
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
-        for (node, pid) in std::mem::take(&mut self.struck) {
+        for (node, pid) in std::mem::take(&mut self.targets) {
             match arena.nodes.restore_memory(node) {
                 // The process has exited. A restarted one has no limit.
                 Ok(()) | Err(ProcessError::NotRunning(_) | ProcessError::Died(_)) => {
                     self.healed.push((node, pid));
                 }
                 Err(error) => {
-                    self.struck.push((node, pid));
+                    self.targets.push((node, pid));
                     first_error = first_error.and(Err(error.into()));
                 }
             }
         }
-        self.await_last_gasps(arena);
+        self.await_exits(arena);
         first_error.and(self.start_again(arena))?;
         self.after = self.observe_healing(arena)?;
         let deadline = Instant::now() + LATE_EXIT;
@@ -236,9 +237,9 @@ impl Fault for NoMemory {
                 {
                     self.exiting.push((node, pid, deadline));
                 }
-                NodeState::Died(death) if death.is_out_of_memory() => {
+                NodeState::Died(exit) if exit.is_out_of_memory() => {
                     self.after
-                        .add_death(arena, "after the memory limit was lifted", &death);
+                        .add_exit(arena, "after the memory limit was lifted", &exit);
                     arena.nodes.start(node)?;
                     self.after.extend(super::runs_again(arena, node, pid)?);
                 }
@@ -265,6 +266,6 @@ impl Fault for NoMemory {
 }
 
 /// Whether the fault that limited the process `pid` restarts the node. Behind a wrapper, another process has died.
-fn must_restart(arena: Arena<'_>, death: &UnexpectedExit, pid: u32) -> bool {
-    death.is_out_of_memory() || death.pid == pid && arena.nodes.is_exit_explained(death)
+fn must_restart(arena: Arena<'_>, exit: &UnexpectedExit, pid: u32) -> bool {
+    exit.is_out_of_memory() || exit.pid == pid && arena.nodes.is_exit_explained(exit)
 }

@@ -209,10 +209,10 @@ impl MinorityCorruption {
         let must_restart = match arena.nodes.kill(node) {
             Ok(_) => true,
             Err(ProcessError::NotRunning(_)) => false,
-            Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => true,
-            Err(ProcessError::Died(death)) => {
+            Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => true,
+            Err(ProcessError::Died(exit)) => {
                 self.evidence
-                    .add(false, format!("{death}; its files were not corrupted"));
+                    .add(false, format!("{exit}; its files were not corrupted"));
                 return Ok(());
             }
             Err(error) => return Err(error),
@@ -304,8 +304,8 @@ impl Fault for MinorityCorruption {
             "the corruption stays unless the node exits".to_owned(),
         );
         for node in &self.targets {
-            if let NodeState::Died(death) = arena.nodes.state(*node)? {
-                evidence.add_death(arena, "afterwards", &death);
+            if let NodeState::Died(exit) = arena.nodes.state(*node)? {
+                evidence.add_exit(arena, "afterwards", &exit);
             }
         }
         Ok(evidence)

@@ -8,7 +8,7 @@
 //! 4. `stop` heals it. It is healed when this returns, or when `is_settled` returns `true`.
 //! 5. `evidence_after` collects evidence that it was healed.
 //!
-//! Faults of different types can overlap. Each reverts only its own changes, and only if they still stand: a paused
+//! Faults of different types can overlap. Each reverts only its own changes, and only if they are still in effect: a paused
 //! node that was since killed is not resumed, and a killed node that was since restarted is not started again. A node
 //! that crashed stays down, because the crash is a finding. A node whose disk fails may exit, if it logs a message and
 //! does not panic. That exit is expected, and the disk fault restarts the node.
@@ -21,10 +21,14 @@ mod aim;
 mod client_partition;
 mod clients;
 mod clock;
+mod clock_rate;
 mod commanded;
 mod corrupt_file;
 mod crash_loop;
+mod disk_errors;
+mod firewall_rules;
 mod flapping;
+mod healed_network;
 mod hold;
 mod impaired;
 mod kill;
@@ -32,35 +36,31 @@ mod loss;
 mod membership;
 mod memory;
 pub(crate) mod minority_corruption;
+mod observations;
 mod parallel;
 mod partition;
 mod pause;
 mod power;
-mod refusing;
 mod reset;
-mod right_clock;
 mod scoped;
-mod sightings;
 mod single_process;
 mod slow;
 mod slow_cpu;
 mod slow_disk;
 mod terminate;
 mod traitor;
-mod treated;
 mod upgrade;
-mod whole;
 mod workloads;
 
 use std::io;
 
 pub use aim::Aim;
+pub(crate) use clock_rate::check_clocks_are_right;
 pub(crate) use commanded::Commanded;
+pub(crate) use healed_network::check_network_is_whole;
 pub(crate) use hold::watch_messages;
 pub use minority_corruption::NOTHING_TO_ROLL_BACK;
-pub(crate) use right_clock::check_clocks_are_right;
 pub(crate) use traitor::check_nobody_lies;
-pub(crate) use whole::check_network_is_whole;
 
 use crate::actions::{Actions, NodeControl};
 use crate::commands::FaultCommands;
@@ -177,10 +177,10 @@ impl Evidence {
     }
 
     /// Adds a process exit. It supports the fault if a disk or memory fault explains it, and contradicts it otherwise.
-    fn add_death(&mut self, arena: Arena<'_>, when: &str, death: &UnexpectedExit) {
-        match arena.nodes.is_exit_explained(death) {
-            true => self.sentences.push(format!("{when}, {}", death.summary())),
-            false => self.objections.push(format!("{when}, {death}")),
+    fn add_exit(&mut self, arena: Arena<'_>, when: &str, exit: &UnexpectedExit) {
+        match arena.nodes.is_exit_explained(exit) {
+            true => self.sentences.push(format!("{when}, {}", exit.summary())),
+            false => self.objections.push(format!("{when}, {exit}")),
         }
     }
 
@@ -362,7 +362,7 @@ const STALLED_RATE: f64 = 0.01;
 
 pub(crate) fn stalled_clock(aim: Aim) -> Box<dyn Fault> {
     let seed = aim.seed;
-    Box::new(clock::Clock::new(aim, clock::Bend::Rate(STALLED_RATE), seed))
+    Box::new(clock::Clock::new(aim, clock::Skew::Rate(STALLED_RATE), seed))
 }
 
 /// The fault of a variant that has a scope or erases data, for a program that builds it through its handle.
@@ -384,19 +384,19 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
         FaultVariant::Kill(set) => Box::new(kill::Kill::new(aim(set))),
         FaultVariant::Pause(set) => Box::new(pause::Pause::new(aim(set))),
         FaultVariant::Drift(variant) => {
-            let (set, bend) = match variant {
-                DriftVariant::OneFast => (NodeSet::One, clock::Bend::Rate(1.0 + DRIFT)),
-                DriftVariant::LeaderSlow => (NodeSet::Primaries, clock::Bend::Rate(1.0 - DRIFT)),
+            let (set, skew) = match variant {
+                DriftVariant::OneFast => (NodeSet::One, clock::Skew::Rate(1.0 + DRIFT)),
+                DriftVariant::LeaderSlow => (NodeSet::Primaries, clock::Skew::Rate(1.0 - DRIFT)),
             };
-            Box::new(clock::Clock::new(aim(set), bend, scheduled.seed))
+            Box::new(clock::Clock::new(aim(set), skew, scheduled.seed))
         }
         FaultVariant::Clock(variant) => {
-            let (set, bend) = match variant {
-                ClockVariant::OneAhead => (NodeSet::One, clock::Bend::Jump(clock::JUMP_US)),
-                ClockVariant::LeaderBack => (NodeSet::Primaries, clock::Bend::Jump(-clock::JUMP_US)),
-                ClockVariant::OneStrobes => (NodeSet::One, clock::Bend::Strobe),
+            let (set, skew) = match variant {
+                ClockVariant::OneAhead => (NodeSet::One, clock::Skew::Jump(clock::JUMP_US)),
+                ClockVariant::LeaderBack => (NodeSet::Primaries, clock::Skew::Jump(-clock::JUMP_US)),
+                ClockVariant::OneStrobes => (NodeSet::One, clock::Skew::Strobe),
             };
-            Box::new(clock::Clock::new(aim(set), bend, scheduled.seed))
+            Box::new(clock::Clock::new(aim(set), skew, scheduled.seed))
         }
         FaultVariant::Loss(variant) => Box::new(loss::Loss::new(variant, scheduled)),
         FaultVariant::Cut(CutShape::MinorityThird | CutShape::Random) => Box::new(partition::Partition::new(
@@ -419,8 +419,8 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
         FaultVariant::TornWrite(set) | FaultVariant::StrictTornWrite(set) => {
             Box::new(power::Power::new(aim(set), set, Tail::Torn, scheduled))
         }
-        FaultVariant::DiskFull(set) => Box::new(refusing::Refusing::new(aim(set), Refusal::Growth)),
-        FaultVariant::DiskError(set) => Box::new(refusing::Refusing::new(aim(set), Refusal::Everything)),
+        FaultVariant::DiskFull(set) => Box::new(disk_errors::DiskErrors::new(aim(set), Refusal::Growth)),
+        FaultVariant::DiskError(set) => Box::new(disk_errors::DiskErrors::new(aim(set), Refusal::Everything)),
         FaultVariant::SlowDisk(set) => Box::new(slow_disk::SlowDisk::new(aim(set))),
         FaultVariant::CorruptFile(variant) => {
             let (set, corruption) = match variant {
@@ -429,7 +429,7 @@ pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
             };
             Box::new(corrupt_file::CorruptFile::new(aim(set), corruption, scheduled))
         }
-        FaultVariant::Traitor(variant) => Box::new(traitor::Betrayal::new(variant, scheduled)),
+        FaultVariant::Traitor(variant) => Box::new(traitor::Traitor::new(variant, scheduled)),
         FaultVariant::Membership(variant) => Box::new(membership::Membership::new(variant, scheduled)),
         FaultVariant::Hold(variant) => Box::new(hold::Hold::new(variant, scheduled)),
         FaultVariant::Action(name) => Box::new(action::Action::new(name, scheduled)),
@@ -462,7 +462,7 @@ fn runs_again(arena: Arena<'_>, node: Node, before: u32) -> Result<Evidence, Fau
             evidence.add(pid != before, format!("{node} restarted as process {pid}"));
         }
         NodeState::Down => evidence.add(false, format!("{node} did not restart")),
-        NodeState::Died(death) => evidence.add_death(arena, "restarted", &death),
+        NodeState::Died(exit) => evidence.add_exit(arena, "restarted", &exit),
     }
     Ok(evidence)
 }

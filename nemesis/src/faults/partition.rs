@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use splitbrain_clock::real;
 
-use super::aim::{find_leaders, instead_of_leader, leader_patience};
-use super::treated::Treated;
+use super::aim::{find_leaders, instead_of_leader, leader_timeout};
+use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::{CutShape, Grudge, PartitionShape};
@@ -29,7 +29,7 @@ use crate::rng;
 use crate::schedule::{FaultVariant, Naming, ScheduledFault};
 
 /// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
-const PROBE_PATIENCE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of probe rounds. The kernel can drop a datagram under memory pressure, or while another fault
 /// changes the link's queueing discipline.
 const PROBE_ROUNDS: usize = 3;
@@ -39,8 +39,8 @@ type Drops = BTreeMap<(Node, Node), u64>;
 /// A partition.
 pub(super) struct Partition {
     scheduled: ScheduledFault,
-    /// The firewall treatment that blocks the links.
-    treatment: FirewallAction,
+    /// The firewall action that blocks the links.
+    action: FirewallAction,
     /// The probe channel that observes the partition.
     channel: Channel,
     /// Whether a leader was to be isolated, but none was known.
@@ -50,19 +50,19 @@ pub(super) struct Partition {
     grudge: Grudge,
     /// Which nodes each workload was partitioned from.
     of_workloads: Vec<String>,
-    drops: Option<Treated>,
+    drops: Option<FirewallRules>,
     has_traffic: bool,
 }
 
 impl Partition {
-    pub(super) fn new(scheduled: ScheduledFault, treatment: FirewallAction) -> Self {
-        let channel = match treatment {
+    pub(super) fn new(scheduled: ScheduledFault, action: FirewallAction) -> Self {
+        let channel = match action {
             FirewallAction::Drop => Channel::Partitions,
             _ => Channel::Cuts,
         };
         Self {
             scheduled,
-            treatment,
+            action,
             channel,
             leaderless: false,
             instead: None,
@@ -84,15 +84,15 @@ impl Partition {
         let seeks_leader = self.scheduled.nodes.is_empty()
             && self.scheduled.variant == FaultVariant::Partition(PartitionShape::IsolatedLeader);
         let primaries = match seeks_leader {
-            true => find_leaders(arena, nodes, leader_patience(&self.scheduled)),
+            true => find_leaders(arena, nodes, leader_timeout(&self.scheduled)),
             false => Vec::new(),
         };
         self.leaderless = seeks_leader && primaries.is_empty();
         if network.spans_groups() && self.scheduled.nodes.is_empty() {
             self.scheduled.nodes = near_end(&self.scheduled, arena, &primaries);
         }
-        let drawn = self.scheduled.drawn_grudge(nodes, &primaries);
-        self.grudge = drawn.only(|a, b| network.covers(a, b));
+        let generated = self.scheduled.drawn_grudge(nodes, &primaries);
+        self.grudge = generated.only(|a, b| network.covers(a, b));
         if network.spans_groups() && self.grudge.is_empty() {
             self.grudge = Grudge::isolating(&self.scheduled.nodes, nodes).only(|a, b| network.covers(a, b));
         }
@@ -105,12 +105,12 @@ impl Partition {
     }
 
     /// Blocks the chosen links, and returns the affected nodes.
-    pub(super) fn part(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
+    pub(super) fn block(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let mut grudge = self.grudge.clone();
         if !workloads::spares_clients(self.scheduled.variant, arena.has_leader) {
             (grudge, self.of_workloads) = workloads::place(&grudge, arena, self.scheduled.seed);
         }
-        let drops = Treated::by_grudge(self.treatment, &grudge, arena.network)?;
+        let drops = FirewallRules::by_grudge(self.action, &grudge, arena.network)?;
         self.drops.insert(drops).apply(arena.network)?;
         Ok(self.affected(arena))
     }
@@ -155,12 +155,12 @@ impl Fault for Partition {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         self.choose(arena);
-        self.part(arena)
+        self.block(arena)
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut probes = Vec::new();
-        let mut missing = Ways::new();
+        let mut missing = Directions::new();
         let mut counts = BTreeMap::new();
         for _ in 0..PROBE_ROUNDS {
             let (rounds, lost) = probe(arena.network, self.channel, |from, to| !self.cuts(from, to))?;
@@ -189,7 +189,7 @@ impl Fault for Partition {
                     .any(|round| round.arrived(Endpoint::Node(from), Endpoint::Node(by))),
                 dropped: counts.get(&(by, from)).copied().unwrap_or(0),
             };
-            cut.weigh(&mut evidence);
+            cut.add_evidence(&mut evidence);
         }
         evidence.sentences.extend(self.of_workloads.iter().cloned());
         if self.leaderless {
@@ -204,13 +204,13 @@ impl Fault for Partition {
             );
             evidence.sentences.push(sentence);
         }
-        object_to_losses(missing, &mut evidence);
+        report_lost_probes(missing, &mut evidence);
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         match &mut self.drops {
-            Some(drops) => drops.lift(arena.network),
+            Some(drops) => drops.remove(arena.network),
             None => Ok(()),
         }
     }
@@ -236,13 +236,13 @@ fn near_end(scheduled: &ScheduledFault, arena: Arena<'_>, leaders: &[Node]) -> V
 
 /// The member to isolate instead if a grudge separates no two members. It prefers one that the grudge does not target,
 /// so that the reported nodes identify the actual partition ([`ScheduledFault::grudge`]).
-fn instead(drawn: &Grudge, nodes: &[Node], members: &[Node], seed: u64) -> Option<Node> {
-    let parts = |(by, from): (Node, Node)| members.contains(&by) && members.contains(&from);
-    if drawn.is_empty() || members.len() < 2 || drawn.pairs().any(parts) {
+fn instead(generated: &Grudge, nodes: &[Node], members: &[Node], seed: u64) -> Option<Node> {
+    let separates = |(by, from): (Node, Node)| members.contains(&by) && members.contains(&from);
+    if generated.is_empty() || members.len() < 2 || generated.pairs().any(separates) {
         return None;
     }
-    let struck = drawn.affected_nodes(nodes);
-    let (others, rest): (Vec<Node>, Vec<Node>) = members.iter().partition(|node| !struck.contains(node));
+    let targets = generated.affected_nodes(nodes);
+    let (others, rest): (Vec<Node>, Vec<Node>) = members.iter().partition(|node| !targets.contains(node));
     let candidates = if others.is_empty() { rest } else { others };
     let at = rng::below(candidates.len() as u64, &mut rng::from_seed(seed)) as usize;
     Some(candidates[at])
@@ -262,7 +262,7 @@ struct Cut {
 
 impl Cut {
     /// Checks the link against the confirmation rule of this module.
-    fn weigh(&self, evidence: &mut Evidence) {
+    fn add_evidence(&self, evidence: &mut Evidence) {
         let Self {
             by, from, dropped, ..
         } = self;
@@ -287,10 +287,10 @@ impl Cut {
     }
 }
 
-pub(super) type Ways = Vec<(Endpoint, Endpoint)>;
+pub(super) type Directions = Vec<(Endpoint, Endpoint)>;
 
 /// Adds negative evidence for probes that were lost on links that are not blocked.
-pub(super) fn object_to_losses(missing: Ways, evidence: &mut Evidence) {
+pub(super) fn report_lost_probes(missing: Directions, evidence: &mut Evidence) {
     for (from, to) in missing {
         evidence.add(
             false,
@@ -325,13 +325,13 @@ pub(super) fn probe<'a>(
     network: &'a Network,
     channel: Channel,
     expected: impl Fn(Endpoint, Endpoint) -> bool,
-) -> Result<(Vec<ProbeRound<'a>>, Ways), FaultError> {
+) -> Result<(Vec<ProbeRound<'a>>, Directions), FaultError> {
     let mut rounds = Vec::new();
-    let mut missing = Ways::new();
+    let mut missing = Directions::new();
     for _ in 0..PROBE_ROUNDS {
         let mut round = network.probe(channel).map_err(FaultError::Probe)?;
         missing = round
-            .wait(&expected, real(PROBE_PATIENCE))
+            .wait(&expected, real(PROBE_TIMEOUT))
             .map_err(FaultError::Probe)?;
         rounds.push(round);
         if missing.is_empty() {
@@ -350,7 +350,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_cut_follows_from_its_schedule_and_whom_it_struck(
+        fn the_schedule_and_the_affected_nodes_determine_the_grudge(
             count in 1..9_u16, seed: u64, leaders in 0..4_u16, absent in 0..1_u16 << 8,
         ) {
             let nodes = Node::range(count);
@@ -384,8 +384,8 @@ mod tests {
     }
 
     #[test]
-    fn cut_is_proven_only_by_what_its_rule_dropped() {
-        let proven = |arrived, dropped| {
+    fn a_blocked_link_is_confirmed_only_by_counted_drops() {
+        let confirmed = |arrived, dropped| {
             let mut evidence = Evidence::default();
             Cut {
                 by: Node(1),
@@ -394,13 +394,13 @@ mod tests {
                 arrived,
                 dropped,
             }
-            .weigh(&mut evidence);
+            .add_evidence(&mut evidence);
             evidence.is_proof()
         };
-        assert!(proven(false, 1));
-        assert!(proven(false, 99));
-        assert!(!proven(false, 0), "lost elsewhere");
-        assert!(!proven(true, 0));
-        assert!(!proven(true, 99), "not everything was dropped");
+        assert!(confirmed(false, 1));
+        assert!(confirmed(false, 99));
+        assert!(!confirmed(false, 0), "lost elsewhere");
+        assert!(!confirmed(true, 0));
+        assert!(!confirmed(true, 99), "not everything was dropped");
     }
 }

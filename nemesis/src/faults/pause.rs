@@ -14,7 +14,7 @@ pub(super) struct Pause {
     aim: Aim,
     paused: Vec<(Node, ThreadStates)>,
     /// The chosen nodes that crashed before the signal.
-    too_late: Vec<UnexpectedExit>,
+    crashed: Vec<UnexpectedExit>,
     /// The nodes that `stop` resumed.
     resumed: Vec<Node>,
 }
@@ -24,7 +24,7 @@ impl Pause {
         Self {
             aim,
             paused: Vec::new(),
-            too_late: Vec::new(),
+            crashed: Vec::new(),
             resumed: Vec::new(),
         }
     }
@@ -39,8 +39,8 @@ impl Fault for Pause {
                 // It received the signal, so it must be resumed. The evidence records how many threads stopped.
                 Err(ProcessError::Late { .. }) => self.paused.push((node, arena.nodes.thread_states(node)?)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
-                Err(ProcessError::Died(death)) => self.too_late.push(*death),
+                Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => {}
+                Err(ProcessError::Died(exit)) => self.crashed.push(*exit),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -73,15 +73,15 @@ impl Fault for Pause {
                 NodeState::Running { pid: now } if now == *pid => {
                     evidence.add(false, format!("{node} did not stay paused"));
                 }
-                NodeState::Died(death) => evidence.add_death(arena, "while it was paused", &death),
+                NodeState::Died(exit) => evidence.add_exit(arena, "while it was paused", &exit),
                 _ => evidence.add(true, format!("{node} was killed while it was paused")),
             }
         }
-        for death in &self.too_late {
-            evidence.add(false, format!("{death}; it could not be paused"));
+        for exit in &self.crashed {
+            evidence.add(false, format!("{exit}; it could not be paused"));
         }
         let paused: Vec<Node> = self.paused.iter().map(|(node, _)| *node).collect();
-        self.aim.tell(&paused, "paused", &mut evidence);
+        self.aim.report_selection(&paused, "paused", &mut evidence);
         if self.paused.is_empty() {
             evidence.add(false, "no node was paused: none was running".to_owned());
         }
@@ -115,7 +115,7 @@ impl Fault for Pause {
                     let sentence = format!("after resuming, {node} had {stopped} stopped threads");
                     evidence.add(stopped == 0, sentence);
                 }
-                Err(ProcessError::Died(death)) => evidence.add_death(arena, "resumed", &death),
+                Err(ProcessError::Died(exit)) => evidence.add_exit(arena, "resumed", &exit),
                 Err(error) => return Err(error.into()),
             }
         }

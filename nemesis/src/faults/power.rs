@@ -95,8 +95,8 @@ impl Power {
         Ok(())
     }
 
-    fn look(&mut self, node: Node, planted: std::io::Result<ProbeFile>) {
-        match planted.and_then(|planted| planted.check()) {
+    fn check_probe_file(&mut self, node: Node, probe_file: std::io::Result<ProbeFile>) {
+        match probe_file.and_then(|probe_file| probe_file.check()) {
             Ok((holds, sentence)) => self.seen.add(holds, format!("on the disk of {node}, {sentence}")),
             // Another fault holds the disk, which has already reported what it lost.
             Err(error) => {
@@ -107,10 +107,10 @@ impl Power {
     }
 
     /// In a cluster-wide power failure, the nodes that are already down also lose power.
-    fn darken_the_rest(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
+    fn lose_power_at_stopped_nodes(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         for node in arena.network.targets().iter().copied() {
-            let struck = self.killed.iter().any(|(killed, _)| *killed == node);
-            if self.of_all && !struck && arena.nodes.state(node)? == NodeState::Down {
+            let is_killed = self.killed.iter().any(|(killed, _)| *killed == node);
+            if self.of_all && !is_killed && arena.nodes.state(node)? == NodeState::Down {
                 self.seen
                     .sentences
                     .push(format!("{node} was already down, and also lost power"));
@@ -135,46 +135,46 @@ impl Fault for Power {
             |_, state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
         let chosen = self.aim.choose(arena, is_alive)?;
         // In parallel, because a disk may be slow.
-        let plant = || {
-            let planted = parallel::for_each(&chosen, |node| {
+        let write_probe_files = || {
+            let probe_files = parallel::for_each(&chosen, |node| {
                 let disk = disk(arena, *node)?;
                 // Otherwise no unsynced page of a shared mapping could survive a torn write.
                 Ok(disk
                     .write_probe_file()
-                    .and_then(|planted| disk.write_back().map(|()| planted)))
+                    .and_then(|probe_file| disk.write_back().map(|()| probe_file)))
             });
-            planted.into_iter().collect::<Result<Vec<_>, _>>()
+            probe_files.into_iter().collect::<Result<Vec<_>, _>>()
         };
         let cut_power = || parallel::for_each(&chosen, |node| Ok(arena.nodes.cut_power(*node)?));
-        let (results, planted) = if self.is_exact {
-            (cut_power(), plant()?)
+        let (results, probe_files) = if self.is_exact {
+            (cut_power(), write_probe_files()?)
         } else {
-            let planted = plant()?;
+            let probe_files = write_probe_files()?;
             let disks = chosen.iter().map(|node| disk(arena, *node));
             let disks = disks.collect::<Result<Vec<_>, _>>()?;
             disks.iter().for_each(|disk| disk.stall(true));
             thread::sleep(BACKLOG);
             let results = cut_power();
             disks.iter().for_each(|disk| disk.stall(false));
-            (results, planted)
+            (results, probe_files)
         };
         let mut first_error = Ok(());
-        for ((node, result), planted) in chosen.iter().zip(results).zip(planted) {
+        for ((node, result), probe_file) in chosen.iter().zip(results).zip(probe_files) {
             match result {
                 Ok(killed) => {
                     self.killed.push((*node, killed.pid));
                     match self.lose_power(arena, *node) {
-                        Ok(()) => self.look(*node, planted),
+                        Ok(()) => self.check_probe_file(*node, probe_file),
                         Err(error) => first_error = first_error.and(Err(error)),
                     }
                 }
-                Err(FaultError::Process(ProcessError::Died(death))) => {
-                    self.seen.add_death(arena, "before power failed", &death);
+                Err(FaultError::Process(ProcessError::Died(exit))) => {
+                    self.seen.add_exit(arena, "before power failed", &exit);
                 }
                 Err(error) => first_error = first_error.and(Err(error)),
             }
         }
-        first_error.and_then(|()| self.darken_the_rest(arena))?;
+        first_error.and_then(|()| self.lose_power_at_stopped_nodes(arena))?;
         Ok(self.killed.iter().map(|(node, _)| *node).collect())
     }
 
@@ -188,7 +188,8 @@ impl Fault for Power {
         }
         evidence.extend(self.seen.clone());
         let killed: Vec<Node> = self.killed.iter().map(|(node, _)| *node).collect();
-        self.aim.tell(&killed, "left without power", &mut evidence);
+        self.aim
+            .report_selection(&killed, "left without power", &mut evidence);
         if self.killed.is_empty() {
             evidence.add(false, "no node lost power: none was running".to_owned());
         }

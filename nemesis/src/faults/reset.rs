@@ -23,7 +23,7 @@ use crate::node::Node;
 use crate::schedule::ScheduledFault;
 
 /// The timeout for opening or resetting a connection. It takes microseconds, except on an overloaded machine.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A partition with resets.
 pub(super) struct Reset {
@@ -65,13 +65,13 @@ impl Fault for Reset {
         let pairs: BTreeSet<(Node, Node)> = first.map(|(a, b)| (a.min(b), a.max(b))).collect();
         let open = |(from, to)| Connection::open(arena.network, from, to);
         self.connections = pairs.into_iter().map(open).collect();
-        self.cut.part(arena)
+        self.cut.block(arena)
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = self.cut.evidence_during(arena)?;
         for connection in std::mem::take(&mut self.connections) {
-            connection.weigh_reset(&mut evidence);
+            connection.confirm_reset(&mut evidence);
         }
         Ok(evidence)
     }
@@ -84,7 +84,7 @@ impl Fault for Reset {
         let mut evidence = self.cut.evidence_after(arena)?;
         let across = self.cut.grudge().pairs().next();
         if let Some((from, to)) = across {
-            Connection::open(arena.network, from, to).weigh_whole(&mut evidence);
+            Connection::open(arena.network, from, to).confirm_healed(&mut evidence);
         }
         Ok(evidence)
     }
@@ -97,10 +97,10 @@ impl Connection {
             let listener = network.namespace(to).run(|| TcpListener::bind(at))?;
             let client = network
                 .namespace(from)
-                .run(|| TcpStream::connect_timeout(&at, real(PATIENCE)))?;
+                .run(|| TcpStream::connect_timeout(&at, real(TIMEOUT)))?;
             let (server, _) = listener.accept()?;
             for end in [&client, &server] {
-                end.set_read_timeout(Some(real(PATIENCE)))?;
+                end.set_read_timeout(Some(real(TIMEOUT)))?;
                 end.set_nodelay(true)?;
             }
             Ok([client, server])
@@ -112,7 +112,7 @@ impl Connection {
         }
     }
 
-    fn weigh_reset(self, evidence: &mut Evidence) {
+    fn confirm_reset(self, evidence: &mut Evidence) {
         let Self { from, to, ends } = self;
         let what = format!("the connection between {from} and {to}");
         match ends {
@@ -139,7 +139,7 @@ impl Connection {
         }
     }
 
-    fn weigh_whole(self, evidence: &mut Evidence) {
+    fn confirm_healed(self, evidence: &mut Evidence) {
         let Self { from, to, ends } = self;
         let carried = ends.and_then(|[mut client, mut server]| {
             client.write_all(b"?")?;

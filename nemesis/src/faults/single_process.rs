@@ -73,7 +73,7 @@ impl Fault for SingleProcess {
         evidence
             .objections
             .extend(self.give(arena, self.order)?.objections);
-        self.aim.tell(&self.nodes, "targeted", &mut evidence);
+        self.aim.report_selection(&self.nodes, "targeted", &mut evidence);
         if self.nodes.is_empty() {
             evidence.add(false, format!("no running node had the process `{}`", self.name));
         }

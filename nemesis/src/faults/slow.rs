@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
-use super::treated::Treated;
+use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
 use crate::network::{Channel, Endpoint, NODE_LINK, ProbeRound};
@@ -39,8 +39,8 @@ const BURST_AFTER_BYTES: u64 = 60_000;
 /// A burst is over after this time without an arrival.
 const SILENCE: Duration = Duration::from_millis(LATENCY_MS + 50);
 /// The longest wait for a burst.
-const PATIENCE: Duration = Duration::from_secs(3);
-const LOOK: Duration = Duration::from_millis(20);
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(20);
 /// The maximum number of bursts, because a busy machine can make one inconclusive.
 const ATTEMPTS: usize = 6;
 
@@ -48,10 +48,10 @@ const ATTEMPTS: usize = 6;
 pub(super) struct Slow {
     scheduled: ScheduledFault,
     leaderless: bool,
-    struck: Vec<Node>,
+    targets: Vec<Node>,
     /// For each node, the peers to which its traffic is limited.
     plan: Vec<(Node, Vec<Node>)>,
-    classified: Option<Treated>,
+    classified: Option<FirewallRules>,
     /// The nodes that have a bucket.
     limited: Vec<Node>,
     has_traffic: bool,
@@ -86,7 +86,7 @@ impl Slow {
         Self {
             scheduled,
             leaderless: false,
-            struck: Vec::new(),
+            targets: Vec::new(),
             plan: Vec::new(),
             classified: None,
             limited: Vec::new(),
@@ -108,9 +108,9 @@ impl Fault for Slow {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let (nodes, shaper) = (&arena.network.ends()[..], Shaper::find()?);
         let of_leader = self.scheduled.variant.aims_at_leader();
-        (self.struck, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
-        let struck = &self.struck;
-        let slow = |from: &Node, to: &Node| arena.network.affects(struck, *from, *to);
+        (self.targets, self.leaderless) = choose_links(&self.scheduled, of_leader, arena);
+        let targets = &self.targets;
+        let slow = |from: &Node, to: &Node| arena.network.affects(targets, *from, *to);
         let receivers = |from: &Node| nodes.iter().copied().filter(|to| slow(from, to)).collect();
         let is_slowed = |from: &Node| nodes.iter().any(|to| slow(from, to));
         let nodes = &Vec::from_iter(nodes.iter().copied().filter(is_slowed))[..];
@@ -123,10 +123,10 @@ impl Fault for Slow {
         results.into_iter().collect::<Result<Vec<()>, _>>()?;
         let plan = nodes
             .iter()
-            .map(|from| (*from, arena.network.affected_peers(*from, struck)));
-        let classified = Treated::new(Firewall::find()?, FIREWALL_ACTION, plan.collect());
+            .map(|from| (*from, arena.network.affected_peers(*from, targets)));
+        let classified = FirewallRules::new(Firewall::find()?, FIREWALL_ACTION, plan.collect());
         self.classified.insert(classified).apply(arena.network)?;
-        Ok(self.struck.clone())
+        Ok(self.targets.clone())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
@@ -170,18 +170,18 @@ impl Fault for Slow {
             }
         }
         for (node, (carried, control)) in seen {
-            weigh(node, carried, control, waited[&node], &mut evidence);
+            add_evidence(node, carried, control, waited[&node], &mut evidence);
         }
         if self.leaderless {
-            let sentence = instead_of_leader(&self.struck, "given slow links");
+            let sentence = instead_of_leader(&self.targets, "given slow links");
             evidence.sentences.push(sentence);
         }
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        let lifted = match &mut self.classified {
-            Some(classified) => classified.lift(arena.network),
+        let removed = match &mut self.classified {
+            Some(classified) => classified.remove(arena.network),
             None => Ok(()),
         };
         let (limited, shaper) = (std::mem::take(&mut self.limited), Shaper::find()?);
@@ -193,7 +193,7 @@ impl Fault for Slow {
                 false => Ok(()),
             }
         });
-        let mut first_error = lifted;
+        let mut first_error = removed;
         for (node, result) in limited.into_iter().zip(results) {
             if let Err(error) = result {
                 self.limited.push(node);
@@ -249,9 +249,9 @@ fn follow(round: &mut ProbeRound<'_>, enough: impl Fn(&ProbeRound<'_>) -> bool) 
     while !round.is_complete()
         && !enough(round)
         && last.elapsed() < real(SILENCE)
-        && start.elapsed() < real(PATIENCE)
+        && start.elapsed() < real(TIMEOUT)
     {
-        round.listen(real(LOOK)).map_err(FaultError::Probe)?;
+        round.listen(real(POLL)).map_err(FaultError::Probe)?;
         if round.total() > count {
             (count, last) = (round.total(), Instant::now());
         }
@@ -288,7 +288,7 @@ fn waits(arena: Arena<'_>, nodes: &[Node]) -> Result<BTreeMap<Node, u64>, FaultE
 }
 
 /// Checks one node against the confirmation rule of this module.
-fn weigh(node: Node, carried: Carried, control: Carried, waits: u64, evidence: &mut Evidence) {
+fn add_evidence(node: Node, carried: Carried, control: Carried, waits: u64, evidence: &mut Evidence) {
     let Carried { bytes, time } = carried;
     let sentence = format!(
         "a burst of {bytes} bytes from {node} took {} ms, versus {} bytes in {} ms from the harness; the \
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_slow_or_fast_or_tells_nothing() {
+    fn a_burst_is_slow_fast_or_inconclusive() {
         // 4,096 bytes at once, and 125 in each millisecond.
         let is = |bytes, ms| (carried(bytes, ms).is_slow(), carried(bytes, ms).is_fast());
         assert_eq!(is(29_000, 200), (true, false));
@@ -327,18 +327,18 @@ mod tests {
     }
 
     #[test]
-    fn slowness_is_proven_only_against_the_control_and_by_the_bucket() {
-        let proven = |node, control, waits| {
+    fn a_rate_limit_is_confirmed_only_by_the_control_and_the_bucket() {
+        let confirmed = |node, control, waits| {
             let mut evidence = Evidence::default();
-            weigh(Node(1), node, control, waits, &mut evidence);
+            add_evidence(Node(1), node, control, waits, &mut evidence);
             evidence.is_proof()
         };
-        assert!(proven(carried(29_000, 200), carried(60_000, 3), 9));
-        assert!(!proven(carried(29_000, 200), carried(60_000, 3), 0));
+        assert!(confirmed(carried(29_000, 200), carried(60_000, 3), 9));
+        assert!(!confirmed(carried(29_000, 200), carried(60_000, 3), 0));
         assert!(
-            !proven(carried(29_000, 200), carried(60_000, 400), 9),
+            !confirmed(carried(29_000, 200), carried(60_000, 400), 9),
             "all is slow"
         );
-        assert!(!proven(carried(48_000, 3), carried(60_000, 3), 9));
+        assert!(!confirmed(carried(48_000, 3), carried(60_000, 3), 9));
     }
 }

@@ -20,7 +20,7 @@ use crate::process::{NodeState, ProcessError, ThreadStates, Throttle, Throttled,
 const TICKS: Duration = Duration::from_millis(50);
 
 /// The timeout for the first stop.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
 
 /// A CPU throttling fault.
@@ -30,7 +30,7 @@ pub(super) struct SlowCpu {
     /// The results of the throttles that `stop` ended.
     ended: Vec<(Node, Throttled)>,
     /// The chosen nodes that crashed before the injection.
-    too_late: Vec<UnexpectedExit>,
+    crashed: Vec<UnexpectedExit>,
 }
 
 impl SlowCpu {
@@ -39,13 +39,13 @@ impl SlowCpu {
             aim,
             throttles: Vec::new(),
             ended: Vec::new(),
-            too_late: Vec::new(),
+            crashed: Vec::new(),
         }
     }
 
     /// Waits until each process has been stopped at least once, which can take a while on an overloaded machine.
     fn wait_for_stops(&self) {
-        let deadline = Instant::now() + real(PATIENCE);
+        let deadline = Instant::now() + real(TIMEOUT);
         let waits = |(_, throttle): &(Node, Throttle)| {
             let got = throttle.statistics();
             got.stops == 0 && got.held.is_zero() && !got.ended
@@ -63,8 +63,8 @@ impl Fault for SlowCpu {
             match arena.nodes.throttle(node) {
                 Ok(throttle) => self.throttles.push((node, throttle)),
                 // A disk fault will restart it.
-                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
-                Err(ProcessError::Died(death)) => self.too_late.push(*death),
+                Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => {}
+                Err(ProcessError::Died(exit)) => self.crashed.push(*exit),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -140,12 +140,12 @@ impl Fault for SlowCpu {
                 ),
             );
         }
-        for death in &self.too_late {
-            evidence.add(false, format!("{death}; it could not be slowed down"));
+        for exit in &self.crashed {
+            evidence.add(false, format!("{exit}; it could not be slowed down"));
         }
-        let mut struck: Vec<Node> = self.throttles.iter().map(|(node, _)| *node).collect();
-        struck.dedup();
-        self.aim.tell(&struck, "slowed down", &mut evidence);
+        let mut targets: Vec<Node> = self.throttles.iter().map(|(node, _)| *node).collect();
+        targets.dedup();
+        self.aim.report_selection(&targets, "slowed down", &mut evidence);
         if self.throttles.is_empty() {
             evidence.add(false, "no node was slowed down: none was running".to_owned());
         }
@@ -171,7 +171,7 @@ impl Fault for SlowCpu {
                     let sentence = format!("after the slowdown, {node} had {stopped} stopped threads");
                     evidence.add(stopped == 0, sentence);
                 }
-                Err(ProcessError::Died(death)) => evidence.add_death(arena, "after the slowdown", &death),
+                Err(ProcessError::Died(exit)) => evidence.add_exit(arena, "after the slowdown", &exit),
                 Err(error) => return Err(error.into()),
             }
         }

@@ -18,7 +18,7 @@ const ATTEMPTS: usize = 20;
 /// Slow disks.
 pub(super) struct SlowDisk {
     aim: Aim,
-    struck: Vec<Node>,
+    targets: Vec<Node>,
     healed: Vec<Node>,
     /// How often those nodes had synced at the injection, and how often during the fault.
     syncs_before: u64,
@@ -29,7 +29,7 @@ impl SlowDisk {
     pub(super) fn new(aim: Aim) -> Self {
         Self {
             aim,
-            struck: Vec::new(),
+            targets: Vec::new(),
             healed: Vec::new(),
             syncs_before: 0,
             delayed: None,
@@ -37,7 +37,7 @@ impl SlowDisk {
     }
 
     fn syncs(&self, arena: Arena<'_>) -> u64 {
-        let disks = self.struck.iter().filter_map(|node| arena.nodes.disk(*node));
+        let disks = self.targets.iter().filter_map(|node| arena.nodes.disk(*node));
         disks.map(|disk| disk.syncs()).sum()
     }
 }
@@ -56,17 +56,17 @@ impl Fault for SlowDisk {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_there = |_, state: &NodeState| !matches!(state, NodeState::Died(_));
-        self.struck = self.aim.choose(arena, is_there)?;
-        for node in &self.struck {
+        self.targets = self.aim.choose(arena, is_there)?;
+        for node in &self.targets {
             disk(arena, *node)?.delay_syncs(Some(DELAY));
         }
         self.syncs_before = self.syncs(arena);
-        Ok(self.struck.clone())
+        Ok(self.targets.clone())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for node in &self.struck {
+        for node in &self.targets {
             let disk = disk(arena, *node)?;
             match disk.sync_once() {
                 Ok(took) => evidence.add(
@@ -85,8 +85,9 @@ impl Fault for SlowDisk {
         evidence
             .sentences
             .push(format!("{delayed} syncs of the nodes were delayed"));
-        self.aim.tell(&self.struck, "given a slow disk", &mut evidence);
-        if self.struck.is_empty() {
+        self.aim
+            .report_selection(&self.targets, "given a slow disk", &mut evidence);
+        if self.targets.is_empty() {
             evidence.add(
                 false,
                 "no node got a slow disk: all nodes have crashed".to_owned(),
@@ -96,7 +97,7 @@ impl Fault for SlowDisk {
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        for node in std::mem::take(&mut self.struck) {
+        for node in std::mem::take(&mut self.targets) {
             disk(arena, node)?.delay_syncs(None);
             self.healed.push(node);
         }

@@ -53,33 +53,33 @@ impl Terminate {
     }
 
     /// Waits for a signalled process to exit, and kills it when the grace period expires.
-    fn see_off(
+    fn await_exit(
         &mut self,
         arena: Arena<'_>,
         (node, pid): (Node, u32),
-        asked: Instant,
+        signalled: Instant,
     ) -> Result<(), FaultError> {
         loop {
             match arena.nodes.state(node)? {
                 NodeState::Running { .. } | NodeState::Paused { .. } => {}
                 NodeState::Down => {
-                    let after = Some(asked.elapsed());
+                    let after = Some(signalled.elapsed());
                     self.ended.push((node, Ended::of(pid, after)));
                     return Ok(());
                 }
                 // A disk fault will restart it.
-                NodeState::Died(death) if arena.nodes.is_exit_explained(&death) => {
-                    let after = Some(asked.elapsed());
-                    let died = Some(death);
+                NodeState::Died(exit) if arena.nodes.is_exit_explained(&exit) => {
+                    let after = Some(signalled.elapsed());
+                    let died = Some(exit);
                     self.ended.push((node, Ended { pid, after, died }));
                     return Ok(());
                 }
-                NodeState::Died(death) => {
-                    self.died.push(death);
+                NodeState::Died(exit) => {
+                    self.died.push(exit);
                     return Ok(());
                 }
             }
-            if asked.elapsed() >= self.grace {
+            if signalled.elapsed() >= self.grace {
                 break;
             }
             thread::sleep(POLL);
@@ -88,10 +88,10 @@ impl Terminate {
             Ok(_) => self.ended.push((node, Ended::of(pid, None))),
             // It exited just before the kill.
             Err(ProcessError::NotRunning(_)) => {
-                let after = Some(asked.elapsed());
+                let after = Some(signalled.elapsed());
                 self.ended.push((node, Ended::of(pid, after)));
             }
-            Err(ProcessError::Died(death)) => self.died.push(*death),
+            Err(ProcessError::Died(exit)) => self.died.push(*exit),
             Err(error) => return Err(error.into()),
         }
         Ok(())
@@ -101,21 +101,21 @@ impl Terminate {
 impl Fault for Terminate {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_running = |_, state: &NodeState| matches!(state, NodeState::Running { .. });
-        let mut asked = Vec::new();
+        let mut signalled = Vec::new();
         let mut first_error = Ok(());
         for node in self.aim.choose(arena, is_running)? {
             match arena.nodes.terminate(node) {
-                Ok(pid) => asked.push((node, pid)),
-                Err(ProcessError::Died(death)) if arena.nodes.is_exit_explained(&death) => {}
-                Err(ProcessError::Died(death)) => self.died.push(*death),
+                Ok(pid) => signalled.push((node, pid)),
+                Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => {}
+                Err(ProcessError::Died(exit)) => self.died.push(*exit),
                 Err(error) => first_error = first_error.and(Err(error.into())),
             }
         }
         let since = Instant::now();
-        for target in asked {
-            first_error = first_error.and(self.see_off(arena, target, since));
+        for target in signalled {
+            first_error = first_error.and(self.await_exit(arena, target, since));
         }
-        let crashed = self.died.iter().map(|death| death.node);
+        let crashed = self.died.iter().map(|exit| exit.node);
         let mut targets: Vec<Node> = self.ended.iter().map(|(node, _)| *node).chain(crashed).collect();
         targets.sort_unstable();
         first_error.map(|()| targets)
@@ -132,19 +132,19 @@ impl Fault for Terminate {
                 ),
             };
             evidence.add(true, format!("{node} (process {pid}) {how}"));
-            if let Some(death) = died {
+            if let Some(exit) = died {
                 evidence
                     .sentences
-                    .push(format!("after SIGTERM, {}", death.summary()));
+                    .push(format!("after SIGTERM, {}", exit.summary()));
             } else if arena.nodes.state(*node)? != NodeState::Down {
                 evidence.add(false, format!("{node} did not stay down"));
             }
         }
-        for death in &self.died {
-            evidence.add(false, format!("after SIGTERM, {death}"));
+        for exit in &self.died {
+            evidence.add(false, format!("after SIGTERM, {exit}"));
         }
         let ended: Vec<Node> = self.ended.iter().map(|(node, _)| *node).collect();
-        self.aim.tell(&ended, "terminated", &mut evidence);
+        self.aim.report_selection(&ended, "terminated", &mut evidence);
         if self.ended.is_empty() && self.died.is_empty() {
             evidence.add(false, "no node was terminated: none was running".to_owned());
         }

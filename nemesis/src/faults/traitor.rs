@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::clock::{PATIENCE, control};
+use super::clock::{TIMEOUT, control};
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::{Node, names};
 use crate::process::{ByzantineStatus, NodeState};
@@ -21,78 +21,80 @@ use crate::schedule::{ScheduledFault, TraitorVariant};
 /// The retry interval for a process that is not listening yet.
 const LISTEN_POLL: Duration = Duration::from_millis(5);
 /// The time needed to send a command to a paused node, without waiting for its execution.
-const NO_PATIENCE: Duration = Duration::from_millis(20);
+const SEND_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A Byzantine fault.
-pub(super) struct Betrayal {
+pub(super) struct Traitor {
     variant: TraitorVariant,
     named: Vec<Node>,
     seed: u64,
-    liars: Vec<Liar>,
+    targets: Vec<ByzantineNode>,
 }
 
 /// One Byzantine node.
 #[derive(Clone, Debug)]
-struct Liar {
+struct ByzantineNode {
     node: Node,
     /// Its last report, once it has been switched.
-    said: Option<ByzantineStatus>,
+    status: Option<ByzantineStatus>,
     /// Its count of forged messages before the fault.
     before: u64,
     /// The messages that its earlier processes forged during this fault.
     earlier: u64,
 }
 
-impl Liar {
+impl ByzantineNode {
     fn new(node: Node) -> Self {
         Self {
             node,
-            said: None,
+            status: None,
             before: 0,
             earlier: 0,
         }
     }
 
     /// Records a report.
-    fn note(&mut self, said: ByzantineStatus) {
-        if self.said.is_none_or(|before| before.pid != said.pid) {
+    fn note(&mut self, status: ByzantineStatus) {
+        if self.status.is_none_or(|before| before.pid != status.pid) {
             self.earlier = self.forged();
-            self.before = said.forged;
+            self.before = status.forged;
         }
-        self.said = Some(said);
+        self.status = Some(status);
     }
 
     /// How many messages it has forged during this fault.
     fn forged(&self) -> u64 {
         let now = self
-            .said
-            .map_or(0, |said| said.forged - self.before.min(said.forged));
+            .status
+            .map_or(0, |status| status.forged - self.before.min(status.forged));
         self.earlier + now
     }
 
     /// Switches a running node to Byzantine mode if its current process is not yet in it, and otherwise reads its
     /// report.
-    fn look_after(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
+    fn switch_or_poll(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let NodeState::Running { pid } = arena.nodes.state(self.node)? else {
             return Ok(());
         };
-        let is_told = self.said.is_some_and(|said| said.pid == pid && said.is_enabled);
-        let order = (!is_told).then_some(true);
+        let is_switched = self
+            .status
+            .is_some_and(|status| status.pid == pid && status.is_enabled);
+        let order = (!is_switched).then_some(true);
         // A node that has just started, or is paused, is retried on the next call.
-        if let Ok(said) = ask(arena, self.node, order, PATIENCE)? {
-            self.note(said);
+        if let Ok(status) = request_mode(arena, self.node, order, TIMEOUT)? {
+            self.note(status);
         }
         Ok(())
     }
 }
 
-impl Betrayal {
+impl Traitor {
     pub(super) fn new(variant: TraitorVariant, scheduled: &ScheduledFault) -> Self {
         Self {
             variant,
             named: scheduled.nodes.clone(),
             seed: scheduled.seed,
-            liars: Vec::new(),
+            targets: Vec::new(),
         }
     }
 
@@ -105,36 +107,38 @@ impl Betrayal {
             Some(voters) => voters,
             None => arena.nodes.nodes(),
         };
-        let liars = self.variant.liars(nodes.len());
+        let count = self.variant.liars(nodes.len());
         rng::shuffle(&mut nodes, &mut rng::from_seed(self.seed));
-        nodes.truncate(liars);
+        nodes.truncate(count);
         nodes.sort_unstable();
         nodes
     }
 }
 
-impl Fault for Betrayal {
+impl Fault for Traitor {
     fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut nodes = arena.nodes.nodes().into_iter();
         nodes.try_for_each(|node| control(arena, node).map(|_| ()))
     }
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        self.liars = self.choose(arena).into_iter().map(Liar::new).collect();
+        self.targets = self.choose(arena).into_iter().map(ByzantineNode::new).collect();
         self.keep_up(arena)?;
-        Ok(self.liars.iter().map(|liar| liar.node).collect())
+        Ok(self.targets.iter().map(|target| target.node).collect())
     }
 
     fn keep_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        self.liars.iter_mut().try_for_each(|liar| liar.look_after(arena))
+        self.targets
+            .iter_mut()
+            .try_for_each(|target| target.switch_or_poll(arena))
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         self.keep_up(arena)?;
         let mut evidence = Evidence::default();
-        for liar in &self.liars {
-            let (node, forged) = (liar.node, liar.forged());
-            match liar.said {
+        for target in &self.targets {
+            let (node, forged) = (target.node, target.forged());
+            match target.status {
                 Some(_) => evidence
                     .sentences
                     .push(format!("{node} forged {forged} messages")),
@@ -143,34 +147,34 @@ impl Fault for Betrayal {
                     .push(format!("{node} was not running and sent no messages")),
             }
         }
-        let nodes: Vec<Node> = self.liars.iter().map(|liar| liar.node).collect();
-        if self.liars.iter().all(|liar| liar.forged() == 0) {
+        let nodes: Vec<Node> = self.targets.iter().map(|target| target.node).collect();
+        if self.targets.iter().all(|target| target.forged() == 0) {
             evidence.add(false, format!("no message was forged by {}", names(&nodes)));
         }
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        for liar in &self.liars {
-            let patience = match arena.nodes.state(liar.node)? {
-                NodeState::Running { .. } => PATIENCE,
+        for target in &self.targets {
+            let timeout = match arena.nodes.state(target.node)? {
+                NodeState::Running { .. } => TIMEOUT,
                 // It executes the command when it resumes, and other faults must not wait for that.
-                NodeState::Paused { .. } => NO_PATIENCE,
+                NodeState::Paused { .. } => SEND_TIMEOUT,
                 NodeState::Down | NodeState::Died(_) => continue,
             };
             // A later report shows whether it was executed.
-            let _ = ask(arena, liar.node, Some(false), patience)?;
+            let _ = request_mode(arena, target.node, Some(false), timeout)?;
         }
         Ok(())
     }
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for Liar { node, .. } in &self.liars {
+        for ByzantineNode { node, .. } in &self.targets {
             match arena.nodes.state(*node)? {
-                NodeState::Running { .. } => match ask(arena, *node, None, PATIENCE)? {
-                    Ok(said) => evidence.add(
-                        !said.is_enabled,
+                NodeState::Running { .. } => match request_mode(arena, *node, None, TIMEOUT)? {
+                    Ok(status) => evidence.add(
+                        !status.is_enabled,
                         format!("after healing, {node} reports that it is honest"),
                     ),
                     Err(error) => evidence.sentences.push(format!(
@@ -192,16 +196,16 @@ impl Fault for Betrayal {
 }
 
 /// Sets or queries a node's mode. Waits briefly for a process that has just started.
-fn ask(
+fn request_mode(
     arena: Arena<'_>,
     node: Node,
-    lies: Option<bool>,
-    patience: Duration,
+    enable: Option<bool>,
+    timeout: Duration,
 ) -> Result<io::Result<ByzantineStatus>, FaultError> {
-    let (control, deadline) = (control(arena, node)?, Instant::now() + patience);
+    let (control, deadline) = (control(arena, node)?, Instant::now() + timeout);
     loop {
         match control
-            .byzantine_mode(lies, patience)
+            .byzantine_mode(enable, timeout)
             .ok_or(FaultError::Candid(node))?
         {
             Err(error)
@@ -210,7 +214,7 @@ fn ask(
             {
                 thread::sleep(LISTEN_POLL);
             }
-            said => return Ok(said),
+            status => return Ok(status),
         }
     }
 }
@@ -222,8 +226,8 @@ pub(crate) fn check_nobody_lies(arena: Arena<'_>) -> Result<Vec<String>, FaultEr
         if !matches!(arena.nodes.state(node)?, NodeState::Running { .. }) {
             continue;
         }
-        match ask(arena, node, None, PATIENCE)? {
-            Ok(said) if said.is_enabled => objections.push(format!("{node} is still in Byzantine mode")),
+        match request_mode(arena, node, None, TIMEOUT)? {
+            Ok(status) if status.is_enabled => objections.push(format!("{node} is still in Byzantine mode")),
             Ok(_) => {}
             Err(error) => objections.push(format!("cannot determine whether {node} is honest: {error}")),
         }
@@ -236,19 +240,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_forged_is_counted_over_all_processes_and_from_the_order_on() {
-        let mut liar = Liar::new(Node(1));
-        let said = |pid, forged| ByzantineStatus {
+    fn forged_messages_are_counted_across_restarts_from_the_injection() {
+        let mut target = ByzantineNode::new(Node(1));
+        let status = |pid, forged| ByzantineStatus {
             pid,
             is_enabled: true,
             forged,
         };
-        assert_eq!(liar.forged(), 0);
-        liar.note(said(1, 100));
-        assert_eq!(liar.forged(), 0, "that was before");
-        liar.note(said(1, 130));
-        liar.note(said(2, 0));
-        liar.note(said(2, 5));
-        assert_eq!(liar.forged(), 35);
+        assert_eq!(target.forged(), 0);
+        target.note(status(1, 100));
+        assert_eq!(target.forged(), 0, "that was before");
+        target.note(status(1, 130));
+        target.note(status(2, 0));
+        target.note(status(2, 5));
+        assert_eq!(target.forged(), 35);
     }
 }

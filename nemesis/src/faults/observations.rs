@@ -26,13 +26,13 @@ use crate::network::{Arrival, Endpoint, ProbeRound};
 use crate::node::Node;
 
 /// One direction of a link: the sender and the receiver.
-pub(super) type Way = (Node, Node);
+pub(super) type Direction = (Node, Node);
 
 /// The observations of all directions.
 #[derive(Debug)]
-pub(super) struct Sightings {
+pub(super) struct Observations {
     effect: Effect,
-    ways: BTreeMap<(Endpoint, Endpoint), Seen>,
+    directions: BTreeMap<(Endpoint, Endpoint), Seen>,
 }
 
 /// The observations of one direction.
@@ -73,7 +73,7 @@ impl Seen {
 
 /// Each method checks one case of the confirmation rule, and returns whether it holds with a description.
 impl Seen {
-    fn weigh_delay(self, control: Self, least: Duration) -> (bool, String) {
+    fn check_delay(self, control: Self, least: Duration) -> (bool, String) {
         let holds = self.arrived > 0 && !self.came_within(least) && control.came_within(least);
         let ms = |time: Duration| time.as_secs_f64() * 1e3;
         let (shortest, longest) = self.latency.unwrap_or_default();
@@ -87,7 +87,11 @@ impl Seen {
         (holds, sentence)
     }
 
-    fn weigh_order(self, control: Self, PacketCounts { seen, impaired }: PacketCounts) -> (bool, String) {
+    fn check_reordering(
+        self,
+        control: Self,
+        PacketCounts { seen, impaired }: PacketCounts,
+    ) -> (bool, String) {
         let holds = self.overtaken > 0 && impaired > 0 && control.orderly > 0;
         let (overtaken, arrived) = (self.overtaken, self.arrived);
         let sentence =
@@ -95,7 +99,11 @@ impl Seen {
         (holds, sentence)
     }
 
-    fn weigh_copies(self, control: Self, PacketCounts { seen, impaired }: PacketCounts) -> (bool, String) {
+    fn check_duplication(
+        self,
+        control: Self,
+        PacketCounts { seen, impaired }: PacketCounts,
+    ) -> (bool, String) {
         let holds = (1..=impaired).contains(&self.copies) && control.copies == 0;
         let (copies, arrived) = (self.copies, self.arrived);
         let sentence =
@@ -103,10 +111,10 @@ impl Seen {
         (holds, sentence)
     }
 
-    fn weigh_damage(self, tally: PacketCounts, refused: u64, percent: u8) -> (bool, String) {
+    fn check_corruption(self, counts: PacketCounts, refused: u64, percent: u8) -> (bool, String) {
         let (PacketCounts { seen, impaired }, missing, sent) =
-            (tally, self.missing, self.arrived + self.missing);
-        let was_done = missing <= impaired && missing <= refused && is_share(tally, percent);
+            (counts, self.missing, self.arrived + self.missing);
+        let was_done = missing <= impaired && missing <= refused && is_share(counts, percent);
         let holds = self.arrived > 0 && missing > 0 && was_done;
         let sentence =
             format!("{missing} of {sent} were rejected, {impaired} of {seen} packets were corrupted");
@@ -114,12 +122,12 @@ impl Seen {
     }
 }
 
-impl Sightings {
+impl Observations {
     /// Starts with no observations.
     pub(super) fn new(effect: Effect) -> Self {
         Self {
             effect,
-            ways: BTreeMap::new(),
+            directions: BTreeMap::new(),
         }
     }
 
@@ -132,19 +140,19 @@ impl Sightings {
                 .chain([Endpoint::Harness])
             {
                 let to = Endpoint::Node(*to);
-                let seen = self.ways.entry((from, to)).or_default();
+                let seen = self.directions.entry((from, to)).or_default();
                 seen.add(round.sent(), round.arrivals(from, to), round.log(from, to));
             }
         }
     }
 
     fn of(&self, from: Endpoint, to: Node) -> Seen {
-        let way = (from, Endpoint::Node(to));
-        self.ways.get(&way).copied().unwrap_or_default()
+        let direction = (from, Endpoint::Node(to));
+        self.directions.get(&direction).copied().unwrap_or_default()
     }
 
     /// Whether more probes could not change the result for this direction.
-    pub(super) fn is_decided(&self, (from, to): Way) -> bool {
+    pub(super) fn is_decided(&self, (from, to): Direction) -> bool {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         match self.effect {
             Effect::Delay(spread) => control.came_within(spread.min_delay()),
@@ -154,9 +162,15 @@ impl Sightings {
         }
     }
 
-    /// Checks one direction against the confirmation rule of this module. `tally` counts all packets in this direction,
+    /// Checks one direction against the confirmation rule of this module. `counts` counts all packets in this direction,
     /// and `refused` all datagrams that the receiver rejected.
-    pub(super) fn weigh(&self, (from, to): Way, tally: PacketCounts, refused: u64, evidence: &mut Evidence) {
+    pub(super) fn add_evidence(
+        &self,
+        (from, to): Direction,
+        counts: PacketCounts,
+        refused: u64,
+        evidence: &mut Evidence,
+    ) {
         let (seen, control) = (self.of(Endpoint::Node(from), to), self.of(Endpoint::Harness, to));
         let sent = seen.arrived + seen.missing;
         let what = format!("datagrams from {from} to {to}");
@@ -173,17 +187,17 @@ impl Sightings {
             return;
         }
         let (holds, sentence) = match self.effect {
-            Effect::Delay(spread) => seen.weigh_delay(control, spread.min_delay()),
-            Effect::Reorder(..) => seen.weigh_order(control, tally),
-            Effect::Duplicate(_) => seen.weigh_copies(control, tally),
-            Effect::Corrupt(percent) => seen.weigh_damage(tally, refused, percent),
+            Effect::Delay(spread) => seen.check_delay(control, spread.min_delay()),
+            Effect::Reorder(..) => seen.check_reordering(control, counts),
+            Effect::Duplicate(_) => seen.check_duplication(control, counts),
+            Effect::Corrupt(percent) => seen.check_corruption(counts, refused, percent),
         };
         evidence.add(holds, format!("{what}: {sentence}"));
     }
 
     /// Describes a link that is, or may be, still impaired.
     pub(super) fn impairment(&self, nodes: &[Node]) -> Option<String> {
-        for (from, to) in self.ways.keys() {
+        for (from, to) in self.directions.keys() {
             let &Endpoint::Node(node) = to else { continue };
             let seen = self.of(*from, node);
             let impaired = match self.effect {
@@ -204,7 +218,7 @@ impl Sightings {
                 return Some(format!("datagrams from {from} to {to} {what}"));
             }
         }
-        (self.ways.is_empty() && !nodes.is_empty()).then(|| "no datagrams were observed".to_owned())
+        (self.directions.is_empty() && !nodes.is_empty()).then(|| "no datagrams were observed".to_owned())
     }
 }
 
@@ -221,7 +235,7 @@ mod tests {
     use super::*;
     use crate::impair::DelayDistribution;
 
-    const WAY: Way = (Node(1), Node(2));
+    const DIRECTION: Direction = (Node(1), Node(2));
 
     fn ms(time: u64) -> Duration {
         Duration::from_millis(time)
@@ -245,78 +259,87 @@ mod tests {
         seen
     }
 
-    fn proven(effect: Effect, way: Seen, control: Seen, tally: (u64, u64), refused: u64) -> bool {
-        let mut sightings = Sightings::new(effect);
-        let to = Endpoint::Node(WAY.1);
-        sightings.ways.insert((Endpoint::Node(WAY.0), to), way);
-        sightings.ways.insert((Endpoint::Harness, to), control);
-        let (seen, impaired) = tally;
+    fn confirmed(effect: Effect, direction: Seen, control: Seen, counts: (u64, u64), refused: u64) -> bool {
+        let mut observations = Observations::new(effect);
+        let to = Endpoint::Node(DIRECTION.1);
+        observations
+            .directions
+            .insert((Endpoint::Node(DIRECTION.0), to), direction);
+        observations.directions.insert((Endpoint::Harness, to), control);
+        let (seen, impaired) = counts;
         let mut evidence = Evidence::default();
-        sightings.weigh(WAY, PacketCounts { seen, impaired }, refused, &mut evidence);
+        observations.add_evidence(DIRECTION, PacketCounts { seen, impaired }, refused, &mut evidence);
         evidence.is_proof()
     }
 
     #[test]
-    fn delay_is_proven_only_against_the_control() {
+    fn delay_is_confirmed_only_against_the_control() {
         let effect = Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)));
-        let proven = |way, control| proven(effect, way, control, (2, 2), 0);
+        let confirmed = |direction, control| confirmed(effect, direction, control, (2, 2), 0);
         let control = seen(2, &[(1, 0), (2, 90)]);
-        assert!(proven(seen(2, &[(1, 41), (2, 300)]), control));
-        assert!(!proven(seen(2, &[(1, 39), (2, 50)]), control), "too early");
-        assert!(!proven(seen(2, &[(1, 50)]), control), "lost");
+        assert!(confirmed(seen(2, &[(1, 41), (2, 300)]), control));
+        assert!(!confirmed(seen(2, &[(1, 39), (2, 50)]), control), "too early");
+        assert!(!confirmed(seen(2, &[(1, 50)]), control), "lost");
         assert!(
-            !proven(seen(2, &[(1, 50), (2, 50)]), seen(2, &[(1, 50), (2, 60)])),
+            !confirmed(seen(2, &[(1, 50), (2, 50)]), seen(2, &[(1, 50), (2, 60)])),
             "all are slow"
         );
-        assert!(!proven(seen(2, &[(1, 50), (2, 50)]), seen(2, &[(1, 0)])));
+        assert!(!confirmed(seen(2, &[(1, 50), (2, 50)]), seen(2, &[(1, 0)])));
     }
 
     #[test]
-    fn order_is_proven_lost_only_by_one_that_was_overtaken() {
-        let proven =
-            |way, control, impaired| proven(Effect::Reorder(25, ms(20)), way, control, (3, impaired), 0);
+    fn reordering_is_confirmed_only_by_an_overtaken_probe() {
+        let confirmed = |direction, control, impaired| {
+            confirmed(Effect::Reorder(25, ms(20)), direction, control, (3, impaired), 0)
+        };
         let control = seen(3, &[(1, 0), (2, 0), (3, 0)]);
         let mixed = seen(3, &[(1, 0), (3, 0), (2, 20)]);
         assert_eq!(mixed.overtaken, 1);
-        assert!(proven(mixed, control, 1));
-        assert!(!proven(mixed, control, 0), "nothing was held back");
-        assert!(!proven(control, control, 1));
-        assert!(!proven(mixed, mixed, 1), "all come out of order");
+        assert!(confirmed(mixed, control, 1));
+        assert!(!confirmed(mixed, control, 0), "nothing was held back");
+        assert!(!confirmed(control, control, 1));
+        assert!(!confirmed(mixed, mixed, 1), "all come out of order");
     }
 
     #[test]
-    fn copies_are_proven_only_if_they_were_made() {
-        let proven = |way, control, impaired| proven(Effect::Duplicate(25), way, control, (9, impaired), 0);
+    fn duplication_is_confirmed_only_if_packets_were_copied() {
+        let confirmed = |direction, control, impaired| {
+            confirmed(Effect::Duplicate(25), direction, control, (9, impaired), 0)
+        };
         let control = seen(2, &[(1, 0), (2, 0)]);
         let doubled = seen(2, &[(1, 0), (1, 0), (2, 0)]);
-        assert!(proven(doubled, control, 1));
-        assert!(!proven(doubled, control, 0));
-        assert!(!proven(control, control, 1));
-        assert!(!proven(doubled, doubled, 1));
+        assert!(confirmed(doubled, control, 1));
+        assert!(!confirmed(doubled, control, 0));
+        assert!(!confirmed(control, control, 1));
+        assert!(!confirmed(doubled, doubled, 1));
     }
 
     #[test]
-    fn damage_is_proven_only_if_it_was_done_and_refused() {
-        let proven = |way, control, tally, refused| proven(Effect::Corrupt(10), way, control, tally, refused);
+    fn corruption_is_confirmed_only_if_packets_were_corrupted_and_rejected() {
+        let confirmed = |direction, control, counts, refused| {
+            confirmed(Effect::Corrupt(10), direction, control, counts, refused)
+        };
         let control = seen(2, &[(1, 0), (2, 0)]);
         let damaged = seen(2, &[(1, 0)]);
-        assert!(proven(damaged, control, (100, 10), 1));
-        assert!(!proven(damaged, control, (100, 10), 0), "lost elsewhere");
-        assert!(!proven(damaged, control, (100, 0), 1), "not done here");
-        assert!(!proven(damaged, control, (1_000, 500), 1), "not the share");
-        assert!(!proven(control, control, (100, 10), 1));
-        assert!(!proven(damaged, damaged, (100, 10), 1));
+        assert!(confirmed(damaged, control, (100, 10), 1));
+        assert!(!confirmed(damaged, control, (100, 10), 0), "lost elsewhere");
+        assert!(!confirmed(damaged, control, (100, 0), 1), "not done here");
+        assert!(!confirmed(damaged, control, (1_000, 500), 1), "not the share");
+        assert!(!confirmed(control, control, (100, 10), 1));
+        assert!(!confirmed(damaged, damaged, (100, 10), 1));
     }
 
     #[test]
-    fn what_is_left_of_an_impairment_is_seen() {
-        let left = |effect, way: Seen| {
-            let mut sightings = Sightings::new(effect);
-            let to = Endpoint::Node(WAY.1);
-            sightings.ways.insert((Endpoint::Node(WAY.0), to), way);
-            sightings.impairment(&[WAY.0, WAY.1]).is_some()
+    fn a_remaining_impairment_is_detected() {
+        let left = |effect, direction: Seen| {
+            let mut observations = Observations::new(effect);
+            let to = Endpoint::Node(DIRECTION.1);
+            observations
+                .directions
+                .insert((Endpoint::Node(DIRECTION.0), to), direction);
+            observations.impairment(&[DIRECTION.0, DIRECTION.1]).is_some()
         };
-        let whole = seen(2, &[(1, 0), (2, 0)]);
+        let intact = seen(2, &[(1, 0), (2, 0)]);
         let delay = Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)));
         let effects = [
             delay,
@@ -325,9 +348,9 @@ mod tests {
             Effect::Corrupt(10),
         ];
         for effect in effects {
-            assert!(!left(effect, whole));
+            assert!(!left(effect, intact));
             assert!(left(effect, seen(2, &[(1, 0)])));
-            assert!(Sightings::new(effect).impairment(&[WAY.0]).is_some());
+            assert!(Observations::new(effect).impairment(&[DIRECTION.0]).is_some());
         }
         assert!(left(delay, seen(2, &[(1, 45), (2, 45)])));
         assert!(left(Effect::Reorder(25, ms(20)), seen(2, &[(2, 0), (1, 0)])));

@@ -5,40 +5,40 @@ use std::ops::RangeInclusive;
 use std::thread;
 use std::time::Duration;
 
-use super::clock::{PATIENCE, control};
+use super::clock::{TIMEOUT, control};
 use super::{Arena, FaultError};
 use crate::node::Node;
 use crate::process::{ClockCommand, ClockControl, ClockReading, NodeState};
 
 /// The rates that count as correct, given the precision of a short measurement.
-const RIGHT: RangeInclusive<f64> = 0.98..=1.02;
+const CORRECT_RATES: RangeInclusive<f64> = 0.98..=1.02;
 /// The duration of the first measurement. Each retry doubles it, for a busy machine or a clock that is still frozen.
-const RIGHT_LOOK: Duration = Duration::from_millis(100);
-const RIGHT_LOOKS: u32 = 5;
+const FIRST_MEASUREMENT: Duration = Duration::from_millis(100);
+const MEASUREMENTS_MAX: u32 = 5;
 /// A reading with at most this round-trip time is precise enough.
-const SHARP: Duration = Duration::from_millis(1);
+const PRECISE_ROUND_TRIP: Duration = Duration::from_millis(1);
 /// The maximum number of attempts to get such a reading.
-const SHARP_TRIES: u32 = 5;
+const READINGS_MAX: u32 = 5;
 
 /// Measures the rate of a node's clock, with retries. The inner result describes the rate, and is `Ok` if it is
 /// correct.
 pub(super) fn rate(arena: Arena<'_>, node: Node) -> Result<Result<String, String>, FaultError> {
     let control = control(arena, node)?;
-    let mut seen = look(&control, RIGHT_LOOK);
-    for doubled in 1..RIGHT_LOOKS {
+    let mut seen = measure(&control, FIRST_MEASUREMENT);
+    for doubled in 1..MEASUREMENTS_MAX {
         if seen.is_ok() {
             break;
         }
-        seen = look(&control, RIGHT_LOOK * 2_u32.pow(doubled));
+        seen = measure(&control, FIRST_MEASUREMENT * 2_u32.pow(doubled));
     }
     Ok(seen)
 }
 
-fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
-    let first = sharp_reading(control);
+fn measure(control: &ClockControl, duration: Duration) -> Result<String, String> {
+    let first = precise_reading(control);
     // Wait even if the reading failed, because a process that has just started will soon accept commands.
-    thread::sleep(span);
-    let both = first.and_then(|first| Ok((first, sharp_reading(control)?)));
+    thread::sleep(duration);
+    let both = first.and_then(|first| Ok((first, precise_reading(control)?)));
     let (first, last) = both.map_err(|error| format!("its clock could not be read: {error}"))?;
     let passed_us = last.sent.saturating_duration_since(first.received).as_secs_f64() * 1e6;
     let gained = last.gained_since(&first);
@@ -47,7 +47,7 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
         "its clock ran at {:.3} to {:.3} times the correct rate",
         rates.0, rates.1
     );
-    if RIGHT.contains(&rates.0) && RIGHT.contains(&rates.1) && first.pid == last.pid {
+    if CORRECT_RATES.contains(&rates.0) && CORRECT_RATES.contains(&rates.1) && first.pid == last.pid {
         Ok(text)
     } else {
         Err(text)
@@ -56,19 +56,19 @@ fn look(control: &ClockControl, span: Duration) -> Result<String, String> {
 
 /// Of a few readings, the one with the shortest round trip, which is the most precise (Cristian, "Probabilistic clock
 /// synchronization", 1989). A process that another fault stops periodically is running just after it has responded.
-fn sharp_reading(control: &ClockControl) -> io::Result<ClockReading> {
+fn precise_reading(control: &ClockControl) -> io::Result<ClockReading> {
     let took = |reading: &ClockReading| reading.received.saturating_duration_since(reading.sent);
-    let mut sharpest = control.execute(ClockCommand::Show, PATIENCE)?;
-    for _ in 1..SHARP_TRIES {
-        if took(&sharpest) <= SHARP {
+    let mut best = control.execute(ClockCommand::Show, TIMEOUT)?;
+    for _ in 1..READINGS_MAX {
+        if took(&best) <= PRECISE_ROUND_TRIP {
             break;
         }
-        let reading = control.execute(ClockCommand::Show, PATIENCE)?;
-        if took(&reading) < took(&sharpest) {
-            sharpest = reading;
+        let reading = control.execute(ClockCommand::Show, TIMEOUT)?;
+        if took(&reading) < took(&best) {
+            best = reading;
         }
     }
-    Ok(sharpest)
+    Ok(best)
 }
 
 /// Checks that the clocks of all running nodes run at the correct rate. Returns the problems found.

@@ -6,7 +6,7 @@ use crate::firewall::Firewall;
 use crate::network::{Channel, NODE_LINK};
 use crate::shaper::Shaper;
 
-/// Checks that no node has a packet treatment, and that probes pass on all links. Returns the problems found.
+/// Checks that no node drops, limits or impairs packets, and that probes pass on all links. Returns the problems found.
 pub(crate) fn check_network_is_whole(arena: Arena<'_>) -> Result<Vec<String>, FaultError> {
     let mut objections = Vec::new();
     let firewall = Firewall::find()?;

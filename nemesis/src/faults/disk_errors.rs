@@ -22,11 +22,11 @@ const GRACE: Duration = Duration::from_secs(2);
 const IN_FLIGHT: Duration = Duration::from_millis(250);
 
 /// A fault that makes disks reject requests.
-pub(super) struct Refusing {
+pub(super) struct DiskErrors {
     aim: Aim,
     refusal: Refusal,
     /// The nodes whose disks currently reject requests.
-    struck: Vec<Node>,
+    targets: Vec<Node>,
     recovering: Vec<Recovering>,
     /// The evidence of healing. It is collected at once, because other faults continue during the grace period.
     after: Evidence,
@@ -39,7 +39,7 @@ struct Recovering {
     pid: u32,
     since: Instant,
     baseline: Option<Progress>,
-    _excuse: GracePeriod,
+    _grace_period: GracePeriod,
 }
 
 /// The totals of a node: the updates that it acknowledged, and its syncs.
@@ -56,12 +56,12 @@ impl Progress {
     }
 }
 
-impl Refusing {
+impl DiskErrors {
     pub(super) fn new(aim: Aim, refusal: Refusal) -> Self {
         Self {
             aim,
             refusal,
-            struck: Vec::new(),
+            targets: Vec::new(),
             recovering: Vec::new(),
             after: Evidence::default(),
             effects: Effects::default(),
@@ -78,7 +78,7 @@ impl Refusing {
 
     fn heal(&mut self, arena: Arena<'_>, node: Node) -> Result<(), FaultError> {
         let disk = disk(arena, node)?;
-        let excuse = (!disk.accept_if_nothing_was_refused()).then(|| disk.accept_with_grace_period());
+        let grace_period = (!disk.accept_if_nothing_was_refused()).then(|| disk.accept_with_grace_period());
         let rejected = disk.rejected_requests();
         *self.effects.disk_requests.get_or_insert(0) += rejected;
         self.after
@@ -93,17 +93,19 @@ impl Refusing {
                 format!("a write to the disk of {node} still failed: {error}"),
             ),
         }
-        let Some(excuse) = excuse else { return Ok(()) };
+        let Some(grace_period) = grace_period else {
+            return Ok(());
+        };
         match arena.nodes.state(node)? {
             NodeState::Running { pid } | NodeState::Paused { pid } => self.recovering.push(Recovering {
                 node,
                 pid,
                 since: Instant::now(),
                 baseline: None,
-                _excuse: excuse,
+                _grace_period: grace_period,
             }),
-            NodeState::Died(death) if disk.explains_exit(&death) => self.restart(arena, node, death.pid)?,
-            NodeState::Died(death) => self.after.add_death(arena, "when its disk was healed", &death),
+            NodeState::Died(exit) if disk.explains_exit(&exit) => self.restart(arena, node, exit.pid)?,
+            NodeState::Died(exit) => self.after.add_exit(arena, "when its disk was healed", &exit),
             // Another fault keeps it down, and will restart it.
             NodeState::Down => {}
         }
@@ -121,7 +123,7 @@ impl Refusing {
         match arena.nodes.state(node)? {
             NodeState::Running { pid } if pid == process.pid => {}
             NodeState::Paused { pid } if pid == process.pid => process.since = Instant::now(),
-            NodeState::Died(death) => return self.handle_exit(arena, &death).map(|()| true),
+            NodeState::Died(exit) => return self.handle_exit(arena, &exit).map(|()| true),
             // Another fault has killed it.
             _ => return Ok(true),
         }
@@ -158,7 +160,7 @@ impl Refusing {
                 self.effects.stalled_nodes.push(node);
                 self.restart(arena, node, killed.pid)?;
             }
-            Err(ProcessError::Died(death)) => self.handle_exit(arena, &death)?,
+            Err(ProcessError::Died(exit)) => self.handle_exit(arena, &exit)?,
             Err(ProcessError::NotRunning(_)) => {}
             Err(error) => return Err(error.into()),
         }
@@ -166,15 +168,15 @@ impl Refusing {
     }
 
     /// Handles an exit in the grace period.
-    fn handle_exit(&mut self, arena: Arena<'_>, death: &UnexpectedExit) -> Result<(), FaultError> {
-        let disk = disk(arena, death.node)?;
+    fn handle_exit(&mut self, arena: Arena<'_>, exit: &UnexpectedExit) -> Result<(), FaultError> {
+        let disk = disk(arena, exit.node)?;
         // `corrupt-file` restarts the node when it has restored the file.
         if disk.is_corrupted() {
             return Ok(());
         }
-        self.after.add_death(arena, "after its disk was healed", death);
-        match disk.explains_exit(death) {
-            true => self.restart(arena, death.node, death.pid),
+        self.after.add_exit(arena, "after its disk was healed", exit);
+        match disk.explains_exit(exit) {
+            true => self.restart(arena, exit.node, exit.pid),
             false => Ok(()),
         }
     }
@@ -186,7 +188,7 @@ impl Refusing {
     }
 }
 
-impl Fault for Refusing {
+impl Fault for DiskErrors {
     fn set_up(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         require_disks(arena)
     }
@@ -201,16 +203,16 @@ impl Fault for Refusing {
             let disk = disk(arena, node)?;
             disk.mark_logs(super::log_mark(arena, node));
             if disk.refuse(self.refusal) {
-                self.struck.push(node);
+                self.targets.push(node);
             }
         }
-        Ok(self.struck.clone())
+        Ok(self.targets.clone())
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
         let (errno, name) = self.expected();
-        for node in &self.struck {
+        for node in &self.targets {
             match disk(arena, *node)?.sync_once() {
                 Ok(_) => evidence.add(false, format!("a write to the disk of {node} was synced")),
                 Err(error) => evidence.add(
@@ -218,13 +220,13 @@ impl Fault for Refusing {
                     format!("a write to the disk of {node} failed: {error}"),
                 ),
             }
-            if let NodeState::Died(death) = arena.nodes.state(*node)? {
-                evidence.add_death(arena, &format!("on a {name} disk"), &death);
+            if let NodeState::Died(exit) = arena.nodes.state(*node)? {
+                evidence.add_exit(arena, &format!("on a {name} disk"), &exit);
             }
         }
         self.aim
-            .tell(&self.struck, &format!("given a {name} disk"), &mut evidence);
-        if self.struck.is_empty() {
+            .report_selection(&self.targets, &format!("given a {name} disk"), &mut evidence);
+        if self.targets.is_empty() {
             evidence.add(false, format!("no node got a {name} disk: none was running"));
         }
         Ok(evidence)
@@ -232,7 +234,7 @@ impl Fault for Refusing {
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
-        for node in std::mem::take(&mut self.struck) {
+        for node in std::mem::take(&mut self.targets) {
             first_error = first_error.and(self.heal(arena, node));
         }
         first_error

@@ -1,4 +1,4 @@
-//! Applying one firewall treatment in the namespaces of several nodes.
+//! Applying one firewall action in the namespaces of several nodes.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -9,39 +9,35 @@ use crate::grudge::Grudge;
 use crate::network::Network;
 use crate::node::Node;
 
-/// A treatment, and for each node the peer addresses that it applies to.
+/// A firewall action, and for each node the peer addresses that it applies to.
 #[derive(Clone, Debug)]
-pub(super) struct Treated {
+pub(super) struct FirewallRules {
     firewall: Firewall,
-    treatment: FirewallAction,
+    action: FirewallAction,
     plan: Vec<(Node, Vec<Ipv4Addr>)>,
     /// The nodes where it is active.
-    in_force: Vec<Node>,
+    active: Vec<Node>,
     /// The links that it blocks silently, as receiver and sender, and whether they have been published.
     blocks: Vec<(Node, Node)>,
     is_published: bool,
 }
 
-impl Treated {
-    /// Plans a treatment without applying it.
-    pub(super) fn new(
-        firewall: Firewall,
-        treatment: FirewallAction,
-        plan: Vec<(Node, Vec<Ipv4Addr>)>,
-    ) -> Self {
+impl FirewallRules {
+    /// Plans the rules without applying them.
+    pub(super) fn new(firewall: Firewall, action: FirewallAction, plan: Vec<(Node, Vec<Ipv4Addr>)>) -> Self {
         Self {
             firewall,
-            treatment,
+            action,
             plan,
-            in_force: Vec::new(),
+            active: Vec::new(),
             blocks: Vec::new(),
             is_published: false,
         }
     }
 
-    /// Plans the treatment of a grudge's links without applying it.
+    /// Plans the rules for a grudge's links without applying them.
     pub(super) fn by_grudge(
-        treatment: FirewallAction,
+        action: FirewallAction,
         grudge: &Grudge,
         network: &Network,
     ) -> Result<Self, FaultError> {
@@ -49,10 +45,10 @@ impl Treated {
             let sources: Vec<Ipv4Addr> = sources.iter().map(|from| network.address(*from)).collect();
             (by, sources)
         });
-        let is_silent = matches!(treatment, FirewallAction::Drop | FirewallAction::Sever);
+        let is_silent = matches!(action, FirewallAction::Drop | FirewallAction::Sever);
         Ok(Self {
             blocks: grudge.pairs().filter(|_| is_silent).collect(),
-            ..Self::new(Firewall::find()?, treatment, plan.collect())
+            ..Self::new(Firewall::find()?, action, plan.collect())
         })
     }
 
@@ -69,12 +65,12 @@ impl Treated {
         self.publish(network, true)?;
         let results = parallel::for_each(&self.plan, |(node, peers)| {
             let namespace = Some(network.namespace(*node));
-            Ok(self.firewall.add(namespace, self.treatment, peers)?)
+            Ok(self.firewall.add(namespace, self.action, peers)?)
         });
         let mut first_error = Ok(());
         for ((node, _), result) in self.plan.iter().zip(results) {
             match result {
-                Ok(()) => self.in_force.push(*node),
+                Ok(()) => self.active.push(*node),
                 Err(error) => first_error = first_error.and(Err(error)),
             }
         }
@@ -82,17 +78,17 @@ impl Treated {
     }
 
     /// Removes it wherever it is active.
-    pub(super) fn lift(&mut self, network: &Network) -> Result<(), FaultError> {
-        let in_force = std::mem::take(&mut self.in_force);
-        let results = parallel::for_each(&in_force, |node| {
+    pub(super) fn remove(&mut self, network: &Network) -> Result<(), FaultError> {
+        let active = std::mem::take(&mut self.active);
+        let results = parallel::for_each(&active, |node| {
             Ok(self
                 .firewall
-                .remove(Some(network.namespace(*node)), self.treatment)?)
+                .remove(Some(network.namespace(*node)), self.action)?)
         });
         let mut first_error = Ok(());
-        for (node, result) in in_force.into_iter().zip(results) {
+        for (node, result) in active.into_iter().zip(results) {
             if let Err(error) = result {
-                self.in_force.push(node);
+                self.active.push(node);
                 first_error = first_error.and(Err(error));
             }
         }
@@ -106,13 +102,13 @@ impl Treated {
 
     /// What the rules of each node have counted, by peer.
     pub(super) fn counts(&self, network: &Network) -> Result<BTreeMap<(Node, Ipv4Addr), Count>, FaultError> {
-        let results = parallel::for_each(&self.in_force, |node| {
+        let results = parallel::for_each(&self.active, |node| {
             Ok(self
                 .firewall
-                .counts(Some(network.namespace(*node)), self.treatment)?)
+                .counts(Some(network.namespace(*node)), self.action)?)
         });
         let mut counts = BTreeMap::new();
-        for (node, result) in self.in_force.iter().zip(results) {
+        for (node, result) in self.active.iter().zip(results) {
             counts.extend(result?.into_iter().map(|(peer, count)| ((*node, peer), count)));
         }
         Ok(counts)
