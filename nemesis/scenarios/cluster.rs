@@ -14,17 +14,17 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{ClockControl, LogFiles, NodeProcess, NodeProcesses, NodeState, Nodes};
 use splitbrain_nemesis::schedule::NoMoments;
 
-use crate::node::ask;
+use crate::node::send_request;
 use crate::{Outcome, ensure};
 
-const START_PATIENCE: Duration = Duration::from_secs(5);
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Cluster {
     pub(crate) network: Network,
     pub(crate) processes: NodeProcesses,
-    /// After the processes, which use them.
+    /// Declared after the processes that use them, so that they are dropped later.
     pub(crate) mounts: Vec<Mount>,
-    /// In the sandbox's own `/run`, which is gone with it.
+    /// In the sandbox's private `/run`, which is removed with the sandbox.
     pub(crate) logs: std::path::PathBuf,
 }
 
@@ -33,7 +33,7 @@ impl Cluster {
         Self::start_with(count, false)
     }
 
-    /// The same, and each node has a log on a disk that can fail.
+    /// Like `start`, but each node keeps a log on a FUSE disk.
     pub(crate) fn start_on_disks(count: u16) -> Result<Self, Box<dyn Error>> {
         Self::start_with(count, true)
     }
@@ -73,7 +73,7 @@ impl Cluster {
             logs,
         };
         cluster.processes.start_all()?;
-        cluster.wait_until_all_answer()?;
+        cluster.wait_until_all_respond()?;
         Ok(cluster)
     }
 
@@ -94,17 +94,17 @@ impl Cluster {
         self.processes.nodes()
     }
 
-    /// The process id that the node itself tells, as seen from the harness.
+    /// The process ID that the node reports to the harness, or `None` without a valid response.
     pub(crate) fn ping(&self, node: Node) -> Option<u32> {
-        ask(self.network.address(node), "ping")?
+        send_request(self.network.address(node), "ping")?
             .strip_prefix("pong ")?
             .parse()
             .ok()
     }
 
-    /// Waits until the node answers; a process that has just been started needs a moment.
-    pub(crate) fn wait_until_answers(&self, node: Node) -> Result<u32, Box<dyn Error>> {
-        let deadline = Instant::now() + START_PATIENCE;
+    /// Waits until the node responds. A new process may not be listening yet.
+    pub(crate) fn wait_until_responds(&self, node: Node) -> Result<u32, Box<dyn Error>> {
+        let deadline = Instant::now() + START_TIMEOUT;
         loop {
             if let Some(pid) = self.ping(node) {
                 return Ok(pid);
@@ -116,8 +116,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until it has ended by itself.
-    pub(crate) fn wait_for_death(&self, node: Node) -> Outcome {
+    /// Waits until the node's process has exited on its own.
+    pub(crate) fn wait_for_exit(&self, node: Node) -> Outcome {
         let deadline = Instant::now() + Duration::from_secs(10);
         while !matches!(self.processes.state(node)?, NodeState::Died(_)) {
             ensure!(Instant::now() < deadline, "{node} lives on");
@@ -126,13 +126,13 @@ impl Cluster {
         Ok(())
     }
 
-    pub(crate) fn wait_until_all_answer(&self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_until_all_respond(&self) -> Result<(), Box<dyn Error>> {
         self.nodes()
             .into_iter()
-            .try_for_each(|node| self.wait_until_answers(node).map(|_| ()))
+            .try_for_each(|node| self.wait_until_responds(node).map(|_| ()))
     }
 
-    /// All `(a, b)` such that the process of `a` got an answer from that of `b`, over a new connection.
+    /// All `(a, b)` such that `a` gets a response from `b` over a new connection.
     pub(crate) fn reachable(&self) -> BTreeSet<(Node, Node)> {
         let pairs: Vec<(Node, Node)> = self
             .nodes()
@@ -149,7 +149,9 @@ impl Cluster {
                 .iter()
                 .map(|(a, b)| {
                     let request = format!("reach {}", self.network.address(*b));
-                    scope.spawn(move || ask(self.network.address(*a), &request).as_deref() == Some("yes"))
+                    scope.spawn(move || {
+                        send_request(self.network.address(*a), &request).as_deref() == Some("yes")
+                    })
                 })
                 .collect();
             pairs

@@ -1,4 +1,5 @@
-//! Scenarios about disks that lose, tear, refuse, delay and corrupt. What a node has on its disk is asked of the node.
+//! Scenarios for disk faults: power failures, torn writes, I/O errors, slow syncs and corruption. The node
+//! itself reports the length of its log.
 
 use std::error::Error;
 use std::fs;
@@ -13,19 +14,19 @@ use splitbrain_nemesis::process::{NodeState, Nodes};
 use splitbrain_nemesis::schedule::{FaultVariant, FileCorruption, Schedule, ScheduledFault};
 
 use crate::cluster::Cluster;
-use crate::conducting::{proven, run};
-use crate::faulting::{LEADER, build, ensure_proven, leader};
-use crate::node::{LOG_BYTES, ask};
+use crate::node::{LOG_BYTES, send_request};
+use crate::schedules::{proven, run};
+use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
 
-/// The length of the node's log, as it says after having done what is asked.
+/// Sends a log request to a node, and returns the resulting length of its log.
 fn log(cluster: &Cluster, node: Node, request: &str) -> Result<usize, Box<dyn Error>> {
-    cluster.wait_until_answers(node)?;
-    let answer = ask(cluster.network.address(node), &format!("log {request}"));
-    Ok(answer.ok_or("the node does not answer")?.parse()?)
+    cluster.wait_until_responds(node)?;
+    let response = send_request(cluster.network.address(node), &format!("log {request}"));
+    Ok(response.ok_or("the node does not answer")?.parse()?)
 }
 
-fn strike_leader(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
+fn inject_at_leader(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
     let arena = cluster.arena(&leader);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the leader was not struck");
@@ -34,16 +35,16 @@ fn strike_leader(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
 
 fn heal(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
     let arena = cluster.arena(&leader);
-    ensure_proven(&fault.evidence_during(arena)?)?;
+    ensure_confirmed(&fault.evidence_during(arena)?)?;
     fault.stop(arena)?;
     while !fault.is_settled(arena)? {
         std::thread::sleep(Duration::from_millis(10));
     }
-    ensure_proven(&fault.evidence_after(arena)?)?;
-    cluster.wait_until_all_answer()
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
+    cluster.wait_until_all_respond()
 }
 
-/// Asks a disk of its own that will never answer.
+/// Blocks forever on a sync to a stalled disk that this process serves.
 pub(crate) fn stalled() -> Outcome {
     let mount = Mount::new(Path::new("/run/disks/stalled"), Model::Strict)?;
     mount.disk().sync_once()?;
@@ -53,7 +54,8 @@ pub(crate) fn stalled() -> Outcome {
     Err("a stalled disk has answered".into())
 }
 
-/// What was not synced survives a kill, and no power failure; what the run leaves is what the nodes had.
+/// Unsynced data survives a kill, but not a power failure. The files exported after the run match what the
+/// nodes had.
 pub(crate) fn power() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     log(&cluster, LEADER, "append 1000")?;
@@ -61,13 +63,13 @@ pub(crate) fn power() -> Outcome {
     let all = log(&cluster, LEADER, "append 500")?;
     ensure!(all == LOG_BYTES + 1500, "{all} bytes were written");
     let mut kill = build(FaultVariant::Kill(NodeSet::Primaries), 1);
-    strike_leader(&cluster, kill.as_mut())?;
+    inject_at_leader(&cluster, kill.as_mut())?;
     heal(&cluster, kill.as_mut())?;
     let after_kill = log(&cluster, LEADER, "length")?;
     ensure!(after_kill == all, "a kill left {after_kill} of {all} bytes");
 
     let mut power = build(FaultVariant::Power(NodeSet::Primaries), 1);
-    strike_leader(&cluster, power.as_mut())?;
+    inject_at_leader(&cluster, power.as_mut())?;
     heal(&cluster, power.as_mut())?;
     let kept = log(&cluster, LEADER, "length")?;
     ensure!(
@@ -75,10 +77,10 @@ pub(crate) fn power() -> Outcome {
         "power failed, and {kept} bytes were kept"
     );
 
-    // The whole cluster, a node that is down among it.
+    // A cluster-wide power failure also affects a node that is already down.
     log(&cluster, LEADER, "append 7")?;
     let mut kill = build(FaultVariant::Kill(NodeSet::Primaries), 1);
-    strike_leader(&cluster, kill.as_mut())?;
+    inject_at_leader(&cluster, kill.as_mut())?;
     log(&cluster, Node(1), "append 7")?;
     let mut power = build(FaultVariant::Power(NodeSet::All), 1);
     let arena = cluster.arena(&leader);
@@ -86,9 +88,9 @@ pub(crate) fn power() -> Outcome {
         power.start(arena)? == [Node(1), Node(3)],
         "not all that lived were struck"
     );
-    ensure_proven(&power.evidence_during(arena)?)?;
+    ensure_confirmed(&power.evidence_during(arena)?)?;
     power.stop(arena)?;
-    ensure_proven(&power.evidence_after(arena)?)?;
+    ensure_confirmed(&power.evidence_after(arena)?)?;
     heal(&cluster, kill.as_mut())?;
     ensure!(
         log(&cluster, LEADER, "length")? == kept,
@@ -108,7 +110,7 @@ pub(crate) fn power() -> Outcome {
     Ok(())
 }
 
-/// Of what was not synced a part survives, and never all.
+/// Part of the unsynced data survives a torn write, but never all of it.
 pub(crate) fn torn_write() -> Outcome {
     let cluster = Cluster::start_on_disks(1)?;
     let everyone = || vec![Node(1)];
@@ -123,7 +125,7 @@ pub(crate) fn torn_write() -> Outcome {
         let now = log(&cluster, Node(1), "length")?;
         ensure!((synced..all).contains(&now), "{now} of {synced} to {all} bytes");
         kept.push(now - synced);
-        // A torn letter is not to be found before others.
+        // The node accepts a corrupted byte only at the end of its log, so remove it before the next append.
         log(&cluster, Node(1), "length")?;
         if seed < 3 {
             ensure!(repair(&cluster)?, "the log cannot be repaired");
@@ -134,7 +136,7 @@ pub(crate) fn torn_write() -> Outcome {
     Ok(())
 }
 
-/// Cuts the last letter of the log off, which may be torn.
+/// Removes the last byte of the log, which may be corrupted.
 fn repair(cluster: &Cluster) -> Result<bool, Box<dyn Error>> {
     cluster.processes.kill(Node(1))?;
     let disk = cluster.processes.disk(Node(1)).ok_or("there is no disk")?;
@@ -143,10 +145,10 @@ fn repair(cluster: &Cluster) -> Result<bool, Box<dyn Error>> {
     log.set_len(len)?;
     log.sync_all()?;
     cluster.processes.start(Node(1))?;
-    Ok(cluster.wait_until_answers(Node(1)).is_ok())
+    Ok(cluster.wait_until_responds(Node(1)).is_ok())
 }
 
-/// A node that ends with a last word on a full or a failing disk is started again. One that panics is not.
+/// A node that logs an error and exits on a full or failing disk is restarted. One that panics is not.
 pub(crate) fn refusing() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     let arena = cluster.arena(&leader);
@@ -154,10 +156,10 @@ pub(crate) fn refusing() -> Outcome {
         (FaultVariant::DiskFull(NodeSet::Primaries), "No space left"),
         (FaultVariant::DiskError(NodeSet::Primaries), "Input/output error"),
     ] {
-        // A node that is refused nothing is not touched.
-        let pid = cluster.wait_until_answers(LEADER)?;
+        // A node is not restarted if none of its requests was rejected.
+        let pid = cluster.wait_until_responds(LEADER)?;
         let mut fault = build(variant, 1);
-        strike_leader(&cluster, fault.as_mut())?;
+        inject_at_leader(&cluster, fault.as_mut())?;
         heal(&cluster, fault.as_mut())?;
         ensure!(
             cluster.ping(LEADER) == Some(pid),
@@ -165,25 +167,25 @@ pub(crate) fn refusing() -> Outcome {
         );
 
         let mut fault = build(variant, 1);
-        strike_leader(&cluster, fault.as_mut())?;
+        inject_at_leader(&cluster, fault.as_mut())?;
         log(&cluster, Node(1), "append 10")?;
         ensure!(
             log(&cluster, LEADER, "append 10").is_err(),
             "{variant}: it can write"
         );
-        cluster.wait_for_death(LEADER)?;
+        cluster.wait_for_exit(LEADER)?;
         let evidence = fault.evidence_during(arena)?;
-        ensure_proven(&evidence)?;
+        ensure_confirmed(&evidence)?;
         ensure!(
             evidence
                 .sentences
                 .iter()
-                .filter(|said| said.contains(words))
+                .filter(|sentence| sentence.contains(words))
                 .count()
                 == 2,
             "{evidence:?}"
         );
-        // A node that another fault starts meanwhile ends again, and that is no finding either.
+        // If another fault restarts the node meanwhile, its next exit is also expected.
         cluster.processes.start(LEADER)?;
         heal(&cluster, fault.as_mut())?;
         ensure!(
@@ -193,9 +195,9 @@ pub(crate) fn refusing() -> Outcome {
         log(&cluster, LEADER, "append 10")?;
 
         let mut fault = build(variant, 1);
-        strike_leader(&cluster, fault.as_mut())?;
-        ask(cluster.network.address(LEADER), "die 101");
-        cluster.wait_for_death(LEADER)?;
+        inject_at_leader(&cluster, fault.as_mut())?;
+        send_request(cluster.network.address(LEADER), "die 101");
+        cluster.wait_for_exit(LEADER)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
             "{variant}: a panic is taken for the disk's doing"
@@ -206,7 +208,7 @@ pub(crate) fn refusing() -> Outcome {
             "{variant}: a panic was forgotten"
         );
         cluster.processes.start(LEADER)?;
-        cluster.wait_until_answers(LEADER)?;
+        cluster.wait_until_responds(LEADER)?;
     }
     Ok(())
 }
@@ -217,9 +219,9 @@ pub(crate) fn surviving() -> Outcome {
     let (arena, events) = (cluster.arena(&leader), cluster.network.events());
     let disk = cluster.processes.disk(LEADER).ok_or("there is no disk")?;
     for keeps_serving in [true, false] {
-        let pid = cluster.wait_until_answers(LEADER)?;
+        let pid = cluster.wait_until_responds(LEADER)?;
         let mut fault = build(FaultVariant::DiskFull(NodeSet::Primaries), 1);
-        strike_leader(&cluster, fault.as_mut())?;
+        inject_at_leader(&cluster, fault.as_mut())?;
         // The disk counts the requests of every process but this one as the node's.
         let mut touch = std::process::Command::new("touch");
         let output = touch.arg(disk.data().join("new")).output()?;
@@ -232,18 +234,18 @@ pub(crate) fn surviving() -> Outcome {
             std::thread::sleep(Duration::from_millis(10));
         }
         let evidence = fault.evidence_after(arena)?;
-        ensure_proven(&evidence)?;
-        let is_same = cluster.wait_until_answers(LEADER)? == pid;
+        ensure_confirmed(&evidence)?;
+        let is_same = cluster.wait_until_responds(LEADER)? == pid;
         ensure!(is_same == keeps_serving, "{evidence:?}");
     }
     Ok(())
 }
 
-/// A node's own sync takes the time that it should, while others' do not wait for it.
+/// The node's own syncs are delayed, and a power failure can interrupt one.
 pub(crate) fn slow_disk() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     let mut fault = build(FaultVariant::SlowDisk(NodeSet::Primaries), 1);
-    strike_leader(&cluster, fault.as_mut())?;
+    inject_at_leader(&cluster, fault.as_mut())?;
     log(&cluster, LEADER, "append 10")?;
     let since = Instant::now();
     log(&cluster, LEADER, "sync")?;
@@ -251,11 +253,11 @@ pub(crate) fn slow_disk() -> Outcome {
         since.elapsed() >= Duration::from_millis(100),
         "the sync was not slow"
     );
-    // Power fails while a sync is under way: what it was to sync is lost, unless a busy machine let it end before.
+    // Power fails during a sync. Its data is lost, unless the sync finished first on a busy machine.
     let before = log(&cluster, LEADER, "length")?;
     log(&cluster, LEADER, "append 10")?;
     let address = cluster.network.address(LEADER);
-    let syncing = std::thread::spawn(move || ask(address, "log sync"));
+    let syncing = std::thread::spawn(move || send_request(address, "log sync"));
     std::thread::sleep(Duration::from_millis(20));
     let disk = cluster.processes.disk(LEADER).ok_or("there is no disk")?;
     cluster.processes.cut_power(LEADER)?;
@@ -271,12 +273,12 @@ pub(crate) fn slow_disk() -> Outcome {
     heal(&cluster, fault.as_mut())
 }
 
-/// A node that finds its log corrupted ends, and has it back in the end.
+/// A node that detects a corrupted log exits, and the log is restored when the fault ends.
 pub(crate) fn corrupt_file() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     for variant in FileCorruption::ALL {
         let node = LEADER;
-        let before = cluster.wait_until_answers(node)?;
+        let before = cluster.wait_until_responds(node)?;
         let mut fault = faults::build(&ScheduledFault {
             id: 0,
             variant: FaultVariant::CorruptFile(variant),
@@ -289,16 +291,16 @@ pub(crate) fn corrupt_file() -> Outcome {
             nodes: vec![node],
             seed: 3,
         });
-        strike_leader(&cluster, fault.as_mut())?;
-        let death = cluster
+        inject_at_leader(&cluster, fault.as_mut())?;
+        let exit = cluster
             .processes
             .unexpected_exits()?
             .pop()
             .ok_or("it did not notice")?;
-        ensure!(death.to_string().contains("the log is corrupt"), "{death}");
+        ensure!(exit.to_string().contains("the log is corrupt"), "{exit}");
         heal(&cluster, fault.as_mut())?;
         ensure!(
-            cluster.wait_until_answers(node)? != before,
+            cluster.wait_until_responds(node)? != before,
             "it is the same process"
         );
         let len = log(&cluster, node, "length")?;
@@ -307,11 +309,12 @@ pub(crate) fn corrupt_file() -> Outcome {
     Ok(())
 }
 
-/// A node that goes on with a corrupted file, and changes it, cannot be given back the true one: it is kept down, and that is no failure.
+/// If a corrupted file is modified, the original cannot be restored. The node is kept down, which is not an
+/// error.
 pub(crate) fn unnoticed() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     let disk = cluster.processes.disk(LEADER).ok_or("there is no disk")?;
-    // The node has it beside its log, and never looks at it.
+    // The node never reads this file.
     let notes = disk.data().join("notes");
     fs::write(&notes, vec![b'n'; 2 * LOG_BYTES])?;
     let schedule = Schedule {

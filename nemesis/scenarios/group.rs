@@ -1,4 +1,4 @@
-//! A node that is several processes.
+//! A scenario for a node that consists of several processes.
 
 use std::error::Error;
 use std::fs;
@@ -15,8 +15,9 @@ use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeState, ProcessError
 
 use crate::{Outcome, ensure};
 
-/// A process that ends when it is asked to, and three that do not. One writes down whose it is, another starts processes, both again and
-/// again; and the third does as the first, in a session of its own, with no parent of this node.
+/// One process that exits on SIGTERM, and three that ignore it. One of those forks continuously, and one
+/// repeatedly prints the PID of the main process. The third prints it too, but as an orphan in its own
+/// session.
 ///
 /// The writers start last, so that at least three processes exist once the first line is written.
 const NODE: &str = r#"
@@ -24,15 +25,15 @@ const NODE: &str = r#"
 (trap "" TERM; exec "$0" write-on $$) &
 (trap "" TERM; setsid "$0" write-on $$ &)
 exec sleep 1000"#;
-/// What the child writes.
+/// The file that receives the children's output.
 const WRITTEN: &str = "/run/group.stdout";
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 fn lines() -> usize {
     fs::read_to_string(WRITTEN).unwrap_or_default().lines().count()
 }
 
-/// Writes this until it is killed.
+/// Prints `text` repeatedly until the process is killed.
 pub(crate) fn write_on(text: &str) -> Outcome {
     loop {
         println!("{text}");
@@ -40,7 +41,7 @@ pub(crate) fn write_on(text: &str) -> Outcome {
     }
 }
 
-/// Waits until the child of this shell writes.
+/// Waits for a new line, which must come from a child of the process `by`.
 fn wait_until_written(by: u32) -> Outcome {
     let (since, began) = (lines(), Instant::now());
     loop {
@@ -50,19 +51,19 @@ fn wait_until_written(by: u32) -> Outcome {
             ensure!(line == by.to_string(), "{line} wrote, and not {by}");
             return Ok(());
         }
-        ensure!(began.elapsed() < PATIENCE, "nothing is written");
+        ensure!(began.elapsed() < TIMEOUT, "nothing is written");
         thread::sleep(Duration::from_millis(1));
     }
 }
 
-/// Whether nobody writes any more.
+/// Whether the output has stopped.
 fn is_quiet() -> bool {
     let before = lines();
     thread::sleep(Duration::from_millis(100));
     lines() == before
 }
 
-/// The ids of the node's processes beside the first, each with its state as the kernel has it.
+/// The PIDs and kernel states of the other members of the process group of `first`.
 fn others(first: u32) -> Result<Vec<(u32, char)>, Box<dyn Error>> {
     let mut others = Vec::new();
     for entry in fs::read_dir("/proc")? {
@@ -81,15 +82,15 @@ fn others(first: u32) -> Result<Vec<(u32, char)>, Box<dyn Error>> {
     Ok(others)
 }
 
-/// The child that writes gets little time while the node does.
+/// Throttling a node also throttles its children.
 fn throttled(node: &mut NodeProcess) -> Outcome {
     let pid = node.pid()?;
     let (throttle, began) = (node.throttle()?, Instant::now());
     while !others(pid)?.iter().any(|(_, state)| *state == 'T') {
-        ensure!(began.elapsed() < PATIENCE, "no child is ever stopped");
+        ensure!(began.elapsed() < TIMEOUT, "no child is ever stopped");
     }
     while throttle.statistics().stops < 3 {
-        ensure!(began.elapsed() < PATIENCE, "it is stopped too seldom");
+        ensure!(began.elapsed() < TIMEOUT, "it is stopped too seldom");
         thread::sleep(Duration::from_millis(1));
     }
     let got = throttle.end();
@@ -99,7 +100,7 @@ fn throttled(node: &mut NodeProcess) -> Outcome {
     wait_until_written(pid)
 }
 
-/// The limit on the memory of a process, as the kernel tells it.
+/// The data size limit of a process, as /proc reports it.
 fn limit(pid: u32) -> std::io::Result<String> {
     let limits = fs::read_to_string(format!("/proc/{pid}/limits"))?;
     let line = limits.lines().find(|line| line.starts_with("Max data size"));
@@ -132,7 +133,7 @@ fn without_memory(node: &mut NodeProcess) -> Outcome {
     wait_until_written(pid)
 }
 
-/// What strikes the first process strikes the others, and none of them meets the next life of the node.
+/// A fault affects all processes of a node, and none of them survives into its next incarnation.
 pub(crate) fn group() -> Outcome {
     let network = Network::new(1)?;
     let mut command = Command::new("sh");
@@ -147,7 +148,7 @@ pub(crate) fn group() -> Outcome {
     let (mut states, began) = (node.pause()?, Instant::now());
     // A process that waits for the disk is counted only once it has stopped.
     while states.threads < 3 || states.stopped < states.threads {
-        ensure!(began.elapsed() < PATIENCE, "{states:?}");
+        ensure!(began.elapsed() < TIMEOUT, "{states:?}");
         states = node.thread_states()?;
     }
     ensure!(is_quiet(), "a child goes on while the node is paused");

@@ -1,4 +1,4 @@
-//! How long it takes until a fault of the network is in force, and until it is gone.
+//! Measures the time to inject and to heal each network fault.
 
 use std::time::Instant;
 
@@ -7,11 +7,11 @@ use splitbrain_nemesis::schedule::FaultKind;
 
 use crate::Outcome;
 use crate::cluster::Cluster;
-use crate::faulting::{build, milliseconds};
+use crate::single_faults::{build, milliseconds};
 
 const ROUNDS: u64 = 20;
 
-/// Prints a table of every variant in a cluster of `count` nodes: the median and the greatest of 20 rounds.
+/// Prints the median and the maximum of 20 rounds for every variant, in a cluster of `count` nodes.
 pub(crate) fn latency(count: u16) -> Outcome {
     let cluster = Cluster::start(count)?;
     let leader = || vec![Node(1)];

@@ -1,22 +1,23 @@
-//! What the crate's tests run in sandboxes of their own, one scenario a process. A scenario checks itself, says on
-//! stdout what it measured, and fails by its exit code; `node` is the process that its nodes run.
+//! The scenarios that the crate's tests run, each in its own process and sandbox. A scenario makes its own
+//! assertions, prints its measurements to stdout, and reports a failure with its exit code. The `node`
+//! subcommand is the server that its nodes run.
 #![allow(clippy::print_stdout, reason = "its output is its interface")]
 
+mod byzantine;
+mod capture;
 mod cluster;
-mod conducting;
-mod cutting;
+mod cuts;
 mod disks;
-mod ending;
-mod faulting;
+mod durability;
+mod file_operations;
 mod group;
-mod hearing;
-mod impairing;
+mod impairments;
 mod latency;
-mod lying;
 mod node;
+mod process_faults;
 mod sandboxing;
-mod syncing;
-mod using;
+mod schedules;
+mod single_faults;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -43,8 +44,8 @@ fn main() -> ExitCode {
         ["node", address, clock, data] => node::serve(address, clock, Some(data)),
         ["threads"] => sandboxing::threads(),
         ["write-on", text] => group::write_on(text),
-        ["sync-by", how, data] => syncing::program(how, data),
-        ["disk", what, data] => using::program(what, data),
+        ["sync-by", how, data] => durability::program(how, data),
+        ["disk", what, data] => file_operations::program(what, data),
         scenario => match sandbox::enter(&[]) {
             Ok(Entered::Inside) => inside(scenario),
             Ok(Entered::Finished(code)) => return code,
@@ -65,35 +66,35 @@ fn inside(scenario: &[&str]) -> Outcome {
         ["exit", code] => std::process::exit(code.parse()?),
         ["die", signal] => sandboxing::die(signal),
         ["signals"] => sandboxing::signals(),
-        ["world"] => sandboxing::world(),
+        ["world"] => sandboxing::environment(),
         ["shared-memory", name] => sandboxing::shared_memory(name),
         ["orphans"] => sandboxing::orphans(),
-        ["busy"] => conducting::busy(),
-        ["network", count] => faulting::network(count.parse()?),
-        ["process"] => faulting::process(),
+        ["busy"] => schedules::busy(),
+        ["network", count] => single_faults::network(count.parse()?),
+        ["process"] => single_faults::process(),
         ["group"] => group::group(),
-        ["partition"] => faulting::partition(),
-        ["clock"] => faulting::clock(),
-        ["traitor"] => lying::traitor(),
-        ["loss"] => faulting::loss(),
-        ["cut"] => cutting::cut(),
-        ["clients"] => cutting::clients(),
-        ["flapping"] => cutting::flapping(),
-        ["impair", kind] => impairing::impair(kind),
-        ["impair-together"] => impairing::impair_together(),
-        ["hear"] => hearing::hear(),
+        ["partition"] => single_faults::partition(),
+        ["clock"] => single_faults::clock(),
+        ["traitor"] => byzantine::traitor(),
+        ["loss"] => single_faults::loss(),
+        ["cut"] => cuts::cut(),
+        ["clients"] => cuts::clients(),
+        ["flapping"] => cuts::flapping(),
+        ["impair", kind] => impairments::impair(kind),
+        ["impair-together"] => impairments::impair_together(),
+        ["hear"] => capture::capture(),
         ["latency", count] => latency::latency(count.parse()?),
-        ["kill"] => faulting::kill(),
-        ["pause"] => faulting::pause(),
-        ["terminate"] => ending::terminate(),
-        ["crash-loop"] => ending::crash_loop(),
-        ["slow-cpu"] => ending::slow_cpu(),
-        ["memory"] => ending::memory(),
-        ["overlap"] => faulting::overlap(),
-        ["leaderless"] => faulting::leaderless(),
-        ["late"] => faulting::late(),
-        ["files"] => using::files(),
-        ["syncs"] => syncing::syncs(),
+        ["kill"] => single_faults::kill(),
+        ["pause"] => single_faults::pause(),
+        ["terminate"] => process_faults::terminate(),
+        ["crash-loop"] => process_faults::crash_loop(),
+        ["slow-cpu"] => process_faults::slow_cpu(),
+        ["memory"] => process_faults::memory(),
+        ["overlap"] => single_faults::overlap(),
+        ["leaderless"] => single_faults::leaderless(),
+        ["late"] => single_faults::late(),
+        ["files"] => file_operations::files(),
+        ["syncs"] => durability::syncs(),
         ["power"] => disks::power(),
         ["stalled"] => disks::stalled(),
         ["torn-write"] => disks::torn_write(),
@@ -102,12 +103,12 @@ fn inside(scenario: &[&str]) -> Outcome {
         ["slow-disk"] => disks::slow_disk(),
         ["corrupt-file"] => disks::corrupt_file(),
         ["unnoticed"] => disks::unnoticed(),
-        ["conduct", group, seed] => conducting::conduct(group.parse()?, seed.parse()?),
-        ["interrupt"] => conducting::interrupt(),
-        ["alone"] => conducting::alone(),
-        ["in-order"] => conducting::in_order(),
-        ["death"] => conducting::death(),
-        ["broken"] => conducting::broken(),
+        ["conduct", group, seed] => schedules::conduct(group.parse()?, seed.parse()?),
+        ["interrupt"] => schedules::interrupt(),
+        ["alone"] => schedules::alone(),
+        ["in-order"] => schedules::in_order(),
+        ["death"] => schedules::unexpected_exit(),
+        ["broken"] => schedules::broken(),
         other => Err(format!("unknown scenario {other:?}").into()),
     }
 }

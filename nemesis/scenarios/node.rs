@@ -1,5 +1,5 @@
-//! The process that a scenario's nodes run: it answers pings, tries on request whether it reaches another node,
-//! takes memory, ignores a signal, lies, and dies.
+//! The server that a scenario's nodes run. It responds to pings. On request, it connects to another node,
+//! allocates memory, ignores a signal, forges responses or exits.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{BufRead, BufReader, Write};
@@ -15,28 +15,28 @@ use nix::sys::signal::{self, SigHandler, Signal};
 
 use crate::Outcome;
 
-/// How many threads a node has at least.
+/// The minimum number of threads of a node.
 pub(crate) const THREADS: usize = 4;
 pub(crate) const PORT: u16 = 7000;
-/// A connection on this network takes well under a millisecond; one that has to wait for longer is cut. The first
-/// repetition of a SYN comes after a second.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(250);
+/// The connection timeout. Connecting takes well under a millisecond unless the link is blocked, and the
+/// first SYN retransmission takes a second.
+pub(crate) const TIMEOUT: Duration = Duration::from_millis(250);
 
-/// Whether it lies, and how often it has.
-static LIES: AtomicBool = AtomicBool::new(false);
+/// Whether the node is in Byzantine mode, and how many responses it has forged.
+static IS_BYZANTINE: AtomicBool = AtomicBool::new(false);
 static FORGED: AtomicU64 = AtomicU64::new(0);
 
 pub(crate) fn serve(address: &str, clock: &str, data: Option<&str>) -> Outcome {
-    let log = data.map(|data| Log::open(Path::new(data)).unwrap_or_else(|error| give_up(&error)));
+    let log = data.map(|data| Log::open(Path::new(data)).unwrap_or_else(|error| exit_on_log_error(&error)));
     let log = Arc::new(Mutex::new(log));
     let listener = TcpListener::bind((address.parse::<Ipv4Addr>()?, PORT))?;
     let _ = fs::remove_file(clock);
-    let orders = UnixListener::bind(clock)?;
-    begin(move || take_orders(&orders));
+    let control = UnixListener::bind(clock)?;
+    spawn_and_wait(move || serve_control_socket(&control));
     println!("listening");
     for _ in 1..THREADS {
-        // Threads that do nothing, for a pause to stop as well.
-        begin(|| {
+        // Idle threads, which a pause must also stop.
+        spawn_and_wait(|| {
             loop {
                 thread::park();
             }
@@ -45,16 +45,17 @@ pub(crate) fn serve(address: &str, clock: &str, data: Option<&str>) -> Outcome {
     for stream in listener.incoming() {
         let stream = stream?;
         let log = Arc::clone(&log);
-        begin(move || {
-            // A client that went away is no business of the others'.
-            let _ = answer(&stream, &log);
+        spawn_and_wait(move || {
+            // A disconnected client must not affect the others.
+            let _ = respond(&stream, &log);
         });
     }
     Ok(())
 }
 
-/// Starts a thread, and waits until it runs. One that were still to begin when the node is denied memory would end it.
-fn begin(work: impl FnOnce() + Send + 'static) {
+/// Starts a thread, and waits until it runs. A thread that was still starting under a memory limit would
+/// abort the process.
+fn spawn_and_wait(work: impl FnOnce() + Send + 'static) {
     let (begun, has_begun) = mpsc::channel();
     thread::spawn(move || {
         let _ = begun.send(());
@@ -63,7 +64,7 @@ fn begin(work: impl FnOnce() + Send + 'static) {
     let _ = has_begun.recv();
 }
 
-/// A clock that takes orders, as those of the bundled nodes do.
+/// A clock that accepts the same commands as those of the bundled nodes.
 struct Clock {
     since: Instant,
     micros: i64,
@@ -81,11 +82,11 @@ impl Clock {
         self.micros(now).max(self.floor)
     }
 
-    fn carry_out(&mut self, order: &str) -> Option<()> {
-        // One moment for all: what passes between two, as when the process has to wait, would be lost.
+    fn execute(&mut self, command: &str) -> Option<()> {
+        // Read the time only once, because any time between two readings would be lost.
         let now = Instant::now();
         (self.micros, self.floor, self.since) = (self.micros(now), self.shown(now), now);
-        match order.split_once(' ') {
+        match command.split_once(' ') {
             Some(("jump", micros)) => self.micros += micros.parse::<i64>().ok()?,
             Some(("rate", rate)) => self.rate = rate.parse().ok()?,
             _ => {}
@@ -94,7 +95,7 @@ impl Clock {
     }
 }
 
-fn take_orders(listener: &UnixListener) {
+fn serve_control_socket(listener: &UnixListener) {
     let mut clock = Clock {
         since: Instant::now(),
         micros: 0,
@@ -102,46 +103,48 @@ fn take_orders(listener: &UnixListener) {
         floor: 0,
     };
     for stream in listener.incoming().filter_map(Result::ok) {
-        let mut order = String::new();
-        if BufReader::new(&stream).read_line(&mut order).is_ok() {
-            let told = match order.trim_end().strip_prefix("lie ") {
-                Some(order) => lie(order),
+        let mut command = String::new();
+        if BufReader::new(&stream).read_line(&mut command).is_ok() {
+            let response = match command.trim_end().strip_prefix("lie ") {
+                Some(command) => set_byzantine_mode(command),
                 None => {
-                    clock.carry_out(order.trim_end());
+                    clock.execute(command.trim_end());
                     clock.shown(Instant::now()).to_string()
                 }
             };
-            // Who does not wait for the answer does not need it.
-            let _ = (&stream).write_all(format!("{told}\n").as_bytes());
+            // The sender may have disconnected without waiting for the response.
+            let _ = (&stream).write_all(format!("{response}\n").as_bytes());
         }
     }
 }
 
-/// Lies from now on, or does not, as the bundled nodes do.
-fn lie(order: &str) -> String {
-    match order {
-        "on" => LIES.store(true, Ordering::Relaxed),
-        "off" => LIES.store(false, Ordering::Relaxed),
+/// Sets or queries Byzantine mode, with the protocol of the bundled nodes.
+fn set_byzantine_mode(command: &str) -> String {
+    match command {
+        "on" => IS_BYZANTINE.store(true, Ordering::Relaxed),
+        "off" => IS_BYZANTINE.store(false, Ordering::Relaxed),
         _ => {}
     }
-    let stance = match LIES.load(Ordering::Relaxed) {
+    let mode = match IS_BYZANTINE.load(Ordering::Relaxed) {
         true => "lying",
         false => "honest",
     };
-    format!("{stance} {}", FORGED.load(Ordering::Relaxed))
+    format!("{mode} {}", FORGED.load(Ordering::Relaxed))
 }
 
-fn answer(mut stream: &TcpStream, log: &Mutex<Option<Log>>) -> std::io::Result<()> {
+fn respond(mut stream: &TcpStream, log: &Mutex<Option<Log>>) -> std::io::Result<()> {
     let mut taken: Vec<u8> = Vec::new();
     for line in BufReader::new(stream).lines() {
         let line = line?;
         let reply = match line.split_once(' ') {
             Some(("reach", address)) => match address.parse() {
-                Ok(address) => ask(address, "ping").map_or("no".to_owned(), |_| "yes".to_owned()),
+                Ok(address) => send_request(address, "ping").map_or("no".to_owned(), |_| "yes".to_owned()),
                 Err(_) => "malformed".to_owned(),
             },
             Some(("log", request)) => match log.lock().ok().as_deref_mut() {
-                Some(Some(log)) => log.answer(request).unwrap_or_else(|error| give_up(&error)),
+                Some(Some(log)) => log
+                    .respond(request)
+                    .unwrap_or_else(|error| exit_on_log_error(&error)),
                 _ => "no log".to_owned(),
             },
             Some(("ignore", signal)) => {
@@ -160,7 +163,7 @@ fn answer(mut stream: &TcpStream, log: &Mutex<Option<Log>>) -> std::io::Result<(
                 eprintln!("told to die with {code}");
                 std::process::exit(code.parse().unwrap_or(1));
             }
-            _ if LIES.load(Ordering::Relaxed) => {
+            _ if IS_BYZANTINE.load(Ordering::Relaxed) => {
                 FORGED.fetch_add(1, Ordering::Relaxed);
                 "nobody is here".to_owned()
             }
@@ -171,20 +174,20 @@ fn answer(mut stream: &TcpStream, log: &Mutex<Option<Log>>) -> std::io::Result<(
     Ok(())
 }
 
-/// A file of one letter, again and again, which a node has for its log.
+/// The node's log, which repeats a single byte so that corruption is detectable.
 struct Log {
     file: File,
 }
 
 const LETTER: u8 = b'L';
-/// How long the log is in the beginning, in bytes.
+/// The initial length of the log, in bytes.
 pub(crate) const LOG_BYTES: usize = 4000;
 
 impl Log {
     fn open(data: &Path) -> std::io::Result<Self> {
         let path = data.join("log");
         match fs::read(&path) {
-            // The last letter may be that of a torn write.
+            // A torn write may have corrupted the last byte.
             Ok(found)
                 if found
                     .split_last()
@@ -201,7 +204,7 @@ impl Log {
         Ok(Self { file })
     }
 
-    fn answer(&mut self, request: &str) -> std::io::Result<String> {
+    fn respond(&mut self, request: &str) -> std::io::Result<String> {
         match request.split_once(' ') {
             Some(("append", letters)) => {
                 let letters = letters.parse().map_err(std::io::Error::other)?;
@@ -214,8 +217,8 @@ impl Log {
     }
 }
 
-/// Ends as a node should whose disk fails.
-fn give_up(error: &std::io::Error) -> ! {
+/// Logs the error and exits, as a node should when its disk fails.
+fn exit_on_log_error(error: &std::io::Error) -> ! {
     eprintln!("stopped, since the log fails: {error}");
     std::process::exit(4)
 }
@@ -223,16 +226,16 @@ fn give_up(error: &std::io::Error) -> ! {
 /// Ignores a signal from now on.
 fn ignore(signal: &str) {
     if let Ok(signal) = signal.parse::<Signal>() {
-        // SAFETY: no handler is installed, and none is there that could be replaced.
+        // SAFETY: this installs no handler function, and replaces none.
         let _ = unsafe { signal::signal(signal, SigHandler::SigIgn) };
     }
 }
 
-/// Asks the node at `address`, and waits for its answer. `None` if there is none in time.
-pub(crate) fn ask(address: Ipv4Addr, request: &str) -> Option<String> {
-    let mut stream = TcpStream::connect_timeout(&SocketAddr::from((address, PORT)), PATIENCE).ok()?;
-    // A node that asks another one answers after its own patience.
-    stream.set_read_timeout(Some(2 * PATIENCE)).ok()?;
+/// Sends a request to the node at `address`, and returns its response, or `None` on a timeout or an error.
+pub(crate) fn send_request(address: Ipv4Addr, request: &str) -> Option<String> {
+    let mut stream = TcpStream::connect_timeout(&SocketAddr::from((address, PORT)), TIMEOUT).ok()?;
+    // A `reach` request can take a whole connection timeout at the node.
+    stream.set_read_timeout(Some(2 * TIMEOUT)).ok()?;
     stream.write_all(format!("{request}\n").as_bytes()).ok()?;
     let mut reply = String::new();
     BufReader::new(stream).read_line(&mut reply).ok()?;

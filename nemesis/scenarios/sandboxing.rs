@@ -31,7 +31,7 @@ pub(crate) fn die(signal: &str) -> Outcome {
     Err("the signal was survived".into())
 }
 
-/// Says which signals arrive, until SIGTERM does.
+/// Prints each signal that it receives, until SIGTERM.
 pub(crate) fn signals() -> Outcome {
     let set: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGWINCH]
         .into_iter()
@@ -47,8 +47,8 @@ pub(crate) fn signals() -> Outcome {
     }
 }
 
-/// What the world is like from the inside.
-pub(crate) fn world() -> Outcome {
+/// Checks the processes, network, mounts, user and signal mask inside the sandbox.
+pub(crate) fn environment() -> Outcome {
     ensure!(
         fs::read_link("/proc/self")?.to_string_lossy() == std::process::id().to_string(),
         "/proc is another's"
@@ -87,8 +87,9 @@ pub(crate) fn world() -> Outcome {
     Ok(())
 }
 
-/// A program that looks for the shared memory of others, and leaves some of its own behind. `name` is what POSIX calls it, and
-/// System V by its number. What it keeps is in a folder that its environment names.
+/// Checks that the host's shared memory is hidden, and leaves some of its own behind. `name` is both the
+/// POSIX name and the System V key. It also writes to the directory in `SPLITBRAIN_TEST_KEPT`, which must
+/// stay shared with the host.
 pub(crate) fn shared_memory(name: &str) -> Outcome {
     let kept = PathBuf::from(std::env::var("SPLITBRAIN_TEST_KEPT")?);
     let found = fs::read_dir("/dev/shm")?.map(|entry| Ok(entry?.path()));
@@ -99,15 +100,15 @@ pub(crate) fn shared_memory(name: &str) -> Outcome {
         ensure!(found.lines().count() == 1, "System V has {found}");
     }
     fs::write(Path::new("/dev/shm").join(name), "left behind")?;
-    // SAFETY: shmget(2) takes plain numbers, and only makes a segment.
+    // SAFETY: shmget(2) takes no pointers, and only creates a segment.
     let made = unsafe { libc::shmget(name.parse()?, 4096, libc::IPC_CREAT | libc::IPC_EXCL | 0o600) };
     Errno::result(made)?;
     Ok(fs::write(kept.join("result"), "kept")?)
 }
 
-/// Orphans are reaped by the world's first process.
+/// The sandbox's init process reaps orphans.
 pub(crate) fn orphans() -> Outcome {
-    // The shell ends at once; its child lives on a little, and is then nobody's but the first process's.
+    // The shell exits at once, so its child is reparented to init.
     let status = Command::new("sh").args(["-c", "sleep 0.05 & exit 0"]).status()?;
     ensure!(status.success(), "the shell failed");
     let deadline = Instant::now() + Duration::from_secs(5);

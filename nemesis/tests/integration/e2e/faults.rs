@@ -1,4 +1,4 @@
-//! Every fault on real processes, seen from the outside. See `scenarios/` for what is checked.
+//! Tests every fault on real processes. The assertions are in `scenarios/`.
 
 use crate::support::succeed;
 
@@ -8,27 +8,27 @@ fn network_of_many_nodes_connects_all() {
 }
 
 #[test]
-fn what_nodes_say_to_each_other_is_heard_and_nothing_else() {
+fn only_traffic_between_nodes_is_captured() {
     succeed(&["hear"]);
 }
 
 #[test]
-fn process_is_started_paused_killed_and_its_death_told() {
+fn process_is_started_paused_and_killed_and_its_exit_is_reported() {
     succeed(&["process"]);
 }
 
 #[test]
-fn a_node_of_several_processes_is_struck_whole() {
+fn faults_affect_all_processes_of_a_node() {
     succeed(&["group"]);
 }
 
 #[test]
-fn partition_cuts_what_its_grudge_says_and_heals() {
+fn partition_blocks_the_links_of_its_grudge_and_heals() {
     succeed(&["partition"]);
 }
 
 #[test]
-fn cut_parts_what_its_grudge_says_and_heals() {
+fn cut_blocks_the_links_of_its_grudge_and_heals() {
     succeed(&["cut"]);
 }
 
@@ -43,12 +43,12 @@ fn flapping_links_go_down_and_up() {
 }
 
 #[test]
-fn loss_loses_its_share_and_nothing_else() {
+fn loss_drops_the_requested_fraction_on_targeted_links_only() {
     succeed(&["loss"]);
 }
 
 #[test]
-fn impaired_links_do_to_packets_what_they_should_and_nothing_else() {
+fn impairments_affect_targeted_links_only() {
     for kind in ["delay", "reorder", "duplicate", "corrupt"] {
         succeed(&["impair", kind]);
     }
@@ -56,7 +56,7 @@ fn impaired_links_do_to_packets_what_they_should_and_nothing_else() {
 
 #[test]
 #[ignore = "needs tc; run make test-systems"]
-fn impairments_are_had_together_and_proven_one_by_one() {
+fn overlapping_impairments_are_confirmed_independently() {
     succeed(&["impair-together"]);
 }
 
@@ -68,12 +68,12 @@ fn slow_links_are_confirmed_alone_and_in_a_schedule() {
 }
 
 #[test]
-fn clocks_go_wrong_by_what_was_meant_and_right_again() {
+fn clocks_are_skewed_as_requested_and_healed() {
     succeed(&["clock"]);
 }
 
 #[test]
-fn traitors_lie_as_long_as_they_are_told_to() {
+fn nodes_are_byzantine_only_during_the_fault() {
     succeed(&["traitor"]);
 }
 
@@ -88,7 +88,7 @@ fn pause_stops_processes_and_continues_them() {
 }
 
 #[test]
-fn terminate_lets_processes_end_by_themselves_and_kills_those_that_do_not() {
+fn terminate_kills_only_processes_that_ignore_sigterm() {
     succeed(&["terminate"]);
 }
 
@@ -103,7 +103,7 @@ fn slow_cpu_leaves_a_fifth_of_the_time_and_yields_to_pauses() {
 }
 
 #[test]
-fn memory_is_denied_and_given_back() {
+fn memory_is_limited_and_restored() {
     succeed(&["memory"]);
 }
 
@@ -113,7 +113,7 @@ fn overlapping_faults_heal_in_either_order() {
 }
 
 #[test]
-fn fault_without_a_leader_to_strike_says_so() {
+fn fault_reports_that_no_leader_was_known() {
     succeed(&["leaderless"]);
 }
 
@@ -123,7 +123,7 @@ fn node_that_stops_too_late_is_resumed() {
 }
 
 #[test]
-fn schedule_is_carried_out_and_all_faults_are_proven() {
+fn all_faults_of_a_schedule_are_confirmed() {
     for group in ["0", "2"] {
         succeed(&["conduct", group, "1"]);
     }
@@ -131,7 +131,7 @@ fn schedule_is_carried_out_and_all_faults_are_proven() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn schedule_of_disk_faults_is_carried_out_and_all_are_proven() {
+fn all_disk_faults_of_a_schedule_are_confirmed() {
     for seed in ["1", "2"] {
         succeed(&["conduct", "3", seed]);
     }
@@ -139,7 +139,7 @@ fn schedule_of_disk_faults_is_carried_out_and_all_are_proven() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn databases_find_on_a_disk_what_they_know_of_others() {
+fn disk_supports_the_file_operations_of_databases() {
     succeed(&["files"]);
 }
 
@@ -151,7 +151,7 @@ fn every_way_to_sync_makes_data_durable() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn power_failure_takes_what_was_not_synced_and_a_kill_does_not() {
+fn unsynced_data_survives_a_kill_but_not_a_power_failure() {
     succeed(&["power"]);
 }
 
@@ -163,7 +163,7 @@ fn torn_write_keeps_a_part_of_what_was_not_synced() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn refusing_disks_excuse_nodes_that_fail_cleanly_and_no_others() {
+fn disk_errors_explain_only_clean_exits() {
     succeed(&["refusing"]);
 }
 
@@ -181,13 +181,13 @@ fn slow_disk_delays_syncs() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn corrupt_log_is_noticed_and_given_back() {
+fn corrupt_log_is_detected_and_restored() {
     succeed(&["corrupt-file"]);
 }
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn node_that_goes_on_with_a_corrupted_file_is_kept_down() {
+fn node_whose_corrupted_file_was_modified_is_kept_down() {
     succeed(&["unnoticed"]);
 }
 
@@ -207,7 +207,7 @@ fn stop_request_heals_at_once() {
 }
 
 #[test]
-fn node_that_dies_by_itself_is_reported_and_left_dead() {
+fn crashed_node_is_reported_and_not_restarted() {
     succeed(&["death"]);
 }
 

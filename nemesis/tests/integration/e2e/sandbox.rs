@@ -1,4 +1,4 @@
-//! The sandbox from the outside: exit codes, signals, and that nothing is left of it.
+//! Tests the sandbox from outside: exit codes, signals and cleanup.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn exit_codes_and_signals_are_passed_out() {
@@ -27,14 +27,13 @@ fn exit_codes_and_signals_are_passed_out() {
 }
 
 #[test]
-fn world_is_private_and_set_up() {
+fn the_environment_is_private_and_set_up() {
     succeed(&["world"]);
 }
 
-/// What a program shares with others by memory it shares within the sandbox alone. People keep folders in the same place,
-/// and may name one of them for the run.
+/// Shared memory is private to the sandbox. A directory in `/dev/shm` stays visible if the run names it.
 #[test]
-fn shared_memory_is_the_sandboxs_own() {
+fn shared_memory_is_private() {
     let name = (1 << 30 | std::process::id()).to_string();
     let system_v = || fs::read_to_string("/proc/sysvipc/shm").unwrap();
     let kept = tempfile::tempdir_in("/dev/shm").unwrap();
@@ -65,7 +64,7 @@ fn programs_with_threads_are_refused() {
     succeed(&["threads"]);
 }
 
-/// What a terminal does: it signals the foreground group, which is the supervisor's.
+/// Like a terminal, this signals the foreground process group, which is the supervisor's.
 #[test]
 fn signals_arrive_inside_exactly_once() {
     let mut child = Command::new(SCENARIOS)
@@ -92,7 +91,7 @@ fn signals_arrive_inside_exactly_once() {
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// What of the host a sandbox could have touched.
+/// The host state that a sandbox could have changed.
 #[derive(Debug, PartialEq, Eq)]
 struct Host {
     links: BTreeSet<String>,
@@ -102,7 +101,7 @@ struct Host {
 }
 
 impl Host {
-    fn look() -> Self {
+    fn snapshot() -> Self {
         let links = fs::read_to_string("/proc/net/dev").unwrap();
         let links = links
             .lines()
@@ -118,7 +117,7 @@ impl Host {
     }
 }
 
-/// Only root may read them; an ordinary user could not have changed them either.
+/// The host's firewall rules. Only root can read them, but only root could have changed them.
 fn rules() -> String {
     let saved = Command::new("/usr/sbin/iptables-save").output();
     let text = saved
@@ -137,7 +136,7 @@ fn named_network_namespaces() -> BTreeSet<String> {
         .collect()
 }
 
-/// Processes, zombies aside, whose environment holds `mark`.
+/// The processes whose environment contains `mark`, excluding zombies.
 fn marked_processes(mark: &str) -> Vec<String> {
     let entries = fs::read_dir("/proc").unwrap().filter_map(Result::ok);
     let is_marked = |environment: &[u8]| {
@@ -154,7 +153,7 @@ fn marked_processes(mark: &str) -> Vec<String> {
 }
 
 fn wait_until_none_is_marked(mark: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let left = marked_processes(mark);
         if left.is_empty() {
@@ -188,12 +187,12 @@ fn expect_line(child: &mut Child, expected: &str) {
 
 #[test]
 fn nothing_is_left_when_the_supervisor_is_killed_at_any_moment() {
-    let before = Host::look();
+    let before = Host::snapshot();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
     for round in 0..10 {
         let mark = format!("SPLITBRAIN_LEAK_TEST={}-{round}", std::process::id());
         let mut child = start_busy(&mark);
-        // From before the world exists to the midst of faults.
+        // The rounds range from before the sandbox exists to the middle of the faults.
         match round {
             0..3 => {}
             3..5 => expect_line(&mut child, "entered"),
@@ -206,57 +205,57 @@ fn nothing_is_left_when_the_supervisor_is_killed_at_any_moment() {
                 );
             }
         }
-        // Any moment will do; it need not be the same one on every machine.
+        // The exact time of the kill does not need to be reproducible.
         thread::sleep(Duration::from_micros(u64::from(rng.next_u32() % 100_000)));
         assert_eq!(child.try_wait().unwrap(), None, "it ended by itself");
         child.kill().unwrap();
         assert_eq!(child.wait().unwrap().signal(), Some(9));
         wait_until_none_is_marked(&mark);
-        assert_eq!(Host::look(), before);
+        assert_eq!(Host::snapshot(), before);
     }
 }
 
-/// A process that asks itself, and is killed, must not wait for its own answer for ever.
+/// A killed process must not block forever on a FUSE request that it serves itself.
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn a_run_can_be_killed_while_it_awaits_an_answer_of_its_own_disk() {
+fn a_run_can_be_killed_while_it_is_blocked_on_its_own_disk() {
     let mut child = Command::new(SCENARIOS)
         .arg("stalled")
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
     expect_line(&mut child, "ready");
-    // It is to be in the midst of it; where it is not yet, the test is none, but does not fail.
+    // Give the sync time to block. If it has not, the test passes without covering that case.
     thread::sleep(Duration::from_millis(300));
     let first = fs::read_to_string(format!("/proc/{0}/task/{0}/children", child.id())).unwrap();
-    // The first process of a sandbox is dead only when all others are. That somebody still has to take note of it is no
-    // matter.
-    let is_there = || {
+    // The init process of a sandbox exits only after all others. It counts as exited even if it is not reaped
+    // yet.
+    let is_alive = || {
         let stat = fs::read_to_string(format!("/proc/{}/stat", first.trim()));
         stat.is_ok_and(|stat| !stat.contains(") Z "))
     };
-    assert!(is_there());
+    assert!(is_alive());
     child.kill().unwrap();
     child.wait().unwrap();
     let killed = Instant::now();
-    while is_there() {
-        assert!(killed.elapsed() < PATIENCE, "something in the sandbox lives on");
+    while is_alive() {
+        assert!(killed.elapsed() < TIMEOUT, "something in the sandbox lives on");
         thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
 fn nothing_is_left_when_the_run_is_ended_by_a_signal() {
-    let before = Host::look();
+    let before = Host::snapshot();
     let mark = format!("SPLITBRAIN_LEAK_TEST={}-ended", std::process::id());
     let mut child = start_busy(&mark);
     expect_line(&mut child, "entered");
     expect_line(&mut child, "ready");
     kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(128 + 15));
-    // The supervisor ends after everything else, so there is nothing to wait for.
+    // The supervisor exits last, so no wait is needed.
     assert_eq!(marked_processes(&mark), Vec::<String>::new());
-    assert_eq!(Host::look(), before);
+    assert_eq!(Host::snapshot(), before);
 }
 
 #[test]

@@ -13,18 +13,18 @@ pub(crate) fn run(arguments: &[&str]) -> Output {
         .expect("the scenarios can be run")
 }
 
-/// Runs a scenario, which must succeed. Returns what it said.
+/// Runs a scenario, which must succeed. Returns its stdout.
 pub(crate) fn succeed(arguments: &[&str]) -> String {
     let output = run(arguments);
-    let (said, complaint) = (
+    let (stdout, stderr) = (
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr),
     );
     assert!(
         output.status.success(),
-        "{arguments:?} failed, {}: {complaint}\n{said}",
+        "{arguments:?} failed, {}: {stderr}\n{stdout}",
         output.status
     );
-    eprint!("{said}");
-    said.into_owned()
+    eprint!("{stdout}");
+    stdout.into_owned()
 }

@@ -1,4 +1,4 @@
-//! Scenarios about whole schedules.
+//! Scenarios that execute complete schedules.
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -13,7 +13,7 @@ use splitbrain_nemesis::process::{NodeState, Nodes};
 use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Intervals, Schedule, ScheduledFault};
 
 use crate::cluster::Cluster;
-use crate::node::ask;
+use crate::node::send_request;
 use crate::{Outcome, ensure};
 
 const QUICK: Intervals = Intervals {
@@ -42,7 +42,7 @@ fn fault(id: u32, variant: FaultVariant, start_ms: u64, stop_ms: u64) -> Schedul
     }
 }
 
-/// Conducts from now on; events go to `sink` and into the list returned.
+/// Executes a schedule, starting now. Passes each event to `sink`, and also returns all events.
 pub(crate) fn run(
     cluster: &Cluster,
     schedule: &Schedule,
@@ -68,7 +68,7 @@ pub(crate) fn run(
     (result, events)
 }
 
-/// The proven faults, in the order of their ends.
+/// The confirmed faults, in the order in which they ended.
 pub(crate) fn proven(events: &[Event]) -> Vec<u32> {
     let proven = events.iter().filter_map(|event| match event {
         Event::Stopped { id, proven: true, .. } => Some(*id),
@@ -77,7 +77,7 @@ pub(crate) fn proven(events: &[Event]) -> Vec<u32> {
     proven.collect()
 }
 
-/// The faults that took effect, but not for long enough to be proven, in the order of their ends.
+/// The faults that took effect, but too briefly to be confirmed, in the order in which they ended.
 fn cut_short(events: &[Event]) -> Vec<u32> {
     let short = events.iter().filter_map(|event| match event {
         Event::Stopped {
@@ -88,7 +88,7 @@ fn cut_short(events: &[Event]) -> Vec<u32> {
         } => {
             let objections = evidence
                 .iter()
-                .filter(|said| said.contains("it was active for only "));
+                .filter(|sentence| sentence.contains("it was active for only "));
             (objections.count() == 1 && evidence.len() > 1).then_some(*id)
         }
         _ => None,
@@ -96,10 +96,10 @@ fn cut_short(events: &[Event]) -> Vec<u32> {
     short.collect()
 }
 
-/// Kinds that are conducted together: six at once at most, or so, since each fault that is observed makes others late. A
-/// clock whose process gets little time, or is killed again and again, can hardly be seen to go wrong in the short time
-/// that a fault has here.
-const TOGETHER: [&[FaultKind]; 4] = [
+/// The fault types that share a schedule. The groups are small, because collecting the evidence of one fault
+/// delays the others. Clock faults are kept apart from throttling and crash loops, under which these short
+/// faults could rarely be confirmed.
+const KIND_GROUPS: [&[FaultKind]; 4] = [
     &[
         FaultKind::Partition,
         FaultKind::Kill,
@@ -135,9 +135,10 @@ const TOGETHER: [&[FaultKind]; 4] = [
     ],
 ];
 
-/// Every fault starts and stops once, near its time, and is proven; all is well afterwards.
+/// Every fault starts and stops once, not before its scheduled time, and is confirmed. The cluster is healthy
+/// afterwards.
 pub(crate) fn conduct(group: usize, seed: u64) -> Outcome {
-    let kinds = TOGETHER.get(group).ok_or("there is no such group")?;
+    let kinds = KIND_GROUPS.get(group).ok_or("there is no such group")?;
     let on_disks = kinds.contains(&FaultKind::Power);
     let cluster = if on_disks {
         Cluster::start_on_disks(5)?
@@ -187,13 +188,13 @@ pub(crate) fn conduct(group: usize, seed: u64) -> Outcome {
         "{} events of {count} faults",
         events.len()
     );
-    cluster.wait_until_all_answer()?;
+    cluster.wait_until_all_respond()?;
     ensure!(cluster.reachable().len() == 20, "not healed");
     println!("{count} faults of {seed}, all proven");
     Ok(())
 }
 
-/// A stop request in the midst of three faults heals all of them, long before their time, and therefore unproven.
+/// A stop request heals all three active faults early, so none of them is confirmed.
 pub(crate) fn interrupt() -> Outcome {
     let cluster = Cluster::start(5)?;
     let minute = 60_000;
@@ -215,12 +216,12 @@ pub(crate) fn interrupt() -> Outcome {
     });
     ensure!(conducted?.interrupted, "{events:#?}");
     ensure!(cut_short(&events) == [2, 1, 0], "{events:#?}");
-    cluster.wait_until_all_answer()?;
+    cluster.wait_until_all_respond()?;
     ensure!(cluster.reachable().len() == 20, "not healed");
     Ok(())
 }
 
-/// Faults that come late keep their order: a pause waits for the nodes that an earlier kill still has.
+/// Delayed faults keep their order: a pause waits until an earlier kill has restarted its nodes.
 pub(crate) fn in_order() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
@@ -241,7 +242,7 @@ pub(crate) fn in_order() -> Outcome {
     Ok(())
 }
 
-/// A leader that is isolated, and is to be left alone, goes on while all others are killed.
+/// With `alone`, an isolated leader keeps running while all other nodes are killed.
 pub(crate) fn alone() -> Outcome {
     let cluster = Cluster::start(5)?;
     let isolated = FaultVariant::Partition(PartitionShape::IsolatedLeader);
@@ -258,14 +259,14 @@ pub(crate) fn alone() -> Outcome {
     };
     schedule.validate(5)?;
     let address = cluster.network.address(Node(1));
-    let before = ask(address, "ping");
-    let mut struck = BTreeMap::new();
+    let before = send_request(address, "ping");
+    let mut targets = BTreeMap::new();
     let mut meanwhile = None;
     let (conducted, events) = run(&cluster, &schedule, &StopRequest::new(), &mut |event| {
         if let Event::Started { id, nodes, .. } = event {
-            struck.insert(*id, nodes.clone());
+            targets.insert(*id, nodes.clone());
             if *id == 1 {
-                meanwhile = ask(address, "ping");
+                meanwhile = send_request(address, "ping");
             }
         }
     });
@@ -276,18 +277,18 @@ pub(crate) fn alone() -> Outcome {
         "the isolated leader did not go on: {before:?}, {meanwhile:?}"
     );
     ensure!(
-        struck[&0] == [Node(1)] && struck[&1] == Node::range(5)[1..],
-        "{struck:?}"
+        targets[&0] == [Node(1)] && targets[&1] == Node::range(5)[1..],
+        "{targets:?}"
     );
     ensure!(
-        struck[&2] == Node::range(5),
-        "who is not cut off any more is struck: {struck:?}"
+        targets[&2] == Node::range(5),
+        "who is not cut off any more is struck: {targets:?}"
     );
     Ok(())
 }
 
-/// A node that dies by itself is reported with its last words, and left dead.
-pub(crate) fn death() -> Outcome {
+/// A node that crashes is reported with its last log lines, and is not restarted.
+pub(crate) fn unexpected_exit() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
         events: vec![
@@ -299,18 +300,18 @@ pub(crate) fn death() -> Outcome {
     let address = cluster.network.address(Node(3));
     let (conducted, events) = run(&cluster, &schedule, &StopRequest::new(), &mut |event| {
         if matches!(event, Event::Started { id: 0, .. }) {
-            ask(address, "die 7");
+            send_request(address, "die 7");
         }
     });
     let conducted = conducted?;
-    let told = events.iter().filter_map(|event| match event {
+    let exits = events.iter().filter_map(|event| match event {
         Event::Died { death, .. } => Some(death.to_string()),
         _ => None,
     });
-    let told: Vec<String> = told.collect();
+    let exits: Vec<String> = exits.collect();
     ensure!(
-        told == ["n3 exited with status 7; its last log lines: listening | told to die with 7"],
-        "{told:?}"
+        exits == ["n3 exited with status 7; its last log lines: listening | told to die with 7"],
+        "{exits:?}"
     );
     ensure!(!conducted.interrupted && proven(&events) == [0, 1], "{events:#?}");
     ensure!(
@@ -320,7 +321,7 @@ pub(crate) fn death() -> Outcome {
     Ok(())
 }
 
-/// A fault that fails is an error of the harness; the others are healed all the same.
+/// A failure to heal a fault is a harness error. The other faults are still healed.
 pub(crate) fn broken() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
@@ -331,7 +332,7 @@ pub(crate) fn broken() -> Outcome {
         ],
         ..Schedule::default()
     };
-    // A node that cannot be started again: its program is gone.
+    // Hide the executable, so that the node cannot be restarted.
     let (conducted, events) = run(&cluster, &schedule, &StopRequest::new(), &mut |event| {
         if matches!(event, Event::Started { id: 2, .. }) {
             let hidden = nix::mount::mount(
@@ -363,13 +364,13 @@ pub(crate) fn broken() -> Outcome {
 pub(crate) fn busy() -> Outcome {
     println!("entered");
     let cluster = Cluster::start(3)?;
-    // One that tries to get away.
+    // A process in its own session must not outlive the sandbox either.
     std::process::Command::new("setsid")
         .args(["sleep", "1000"])
         .spawn()?;
     println!("ready");
     for seed in 0.. {
-        let schedule = Schedule::generate(seed, TOGETHER[0], 2_000, &QUICK, 3)?;
+        let schedule = Schedule::generate(seed, KIND_GROUPS[0], 2_000, &QUICK, 3)?;
         run(&cluster, &schedule, &StopRequest::new(), &mut |_| {}).0?;
         thread::yield_now();
     }

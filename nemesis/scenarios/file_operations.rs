@@ -1,4 +1,4 @@
-//! What databases do with a disk, done by a process of its own on one of ours.
+//! The file operations that databases use, run by a separate process on a FUSE disk.
 
 use std::ffi::CString;
 use std::fs::{self, File, OpenOptions, Permissions};
@@ -24,10 +24,10 @@ use splitbrain_nemesis::disk::{Model, Mount, Tail};
 use crate::{Outcome, ensure};
 
 const PAGE: usize = 4096;
-/// Far more than the kernel asks for at once when a program reads a folder.
+/// Far more directory entries than the kernel requests at once.
 const MANY: usize = 500;
 
-/// Lets a process use a disk, cuts its power, and lets another one look.
+/// One process uses a disk, the disk loses power, and another process checks what survived.
 pub(crate) fn files() -> Outcome {
     let mount = Mount::new(Path::new("/run/disks/files"), Model::Strict)?;
     let disk = mount.disk();
@@ -72,17 +72,17 @@ pub(crate) fn files() -> Outcome {
     Ok(())
 }
 
-/// A program that does with the folder `data` what is asked.
+/// Runs the operations that `what` names in the directory `data`.
 pub(crate) fn program(what: &str, data: &str) -> Outcome {
     std::env::set_current_dir(data)?;
     match what {
         "use" => {
             name()?;
             listen()?;
-            note_times()?;
+            timestamps()?;
             fill()?;
             map()?;
-            refuse()?;
+            unsupported_operations()?;
             list()?;
             prepare()
         }
@@ -137,9 +137,9 @@ fn listen() -> Outcome {
         "a socket is something else"
     );
     UnixStream::connect("socket")?.write_all(b"heard")?;
-    let mut heard = String::new();
-    listener.accept()?.0.read_to_string(&mut heard)?;
-    ensure!(heard == "heard", "a socket has passed on {heard:?}");
+    let mut received = String::new();
+    listener.accept()?.0.read_to_string(&mut received)?;
+    ensure!(received == "heard", "a socket has passed on {received:?}");
     mkfifo("pipe", Mode::S_IRUSR | Mode::S_IWUSR)?;
     let mut pipe = OpenOptions::new().read(true).write(true).open("pipe")?;
     pipe.write_all(b"x")?;
@@ -150,12 +150,12 @@ fn listen() -> Outcome {
     Ok(())
 }
 
-fn note_times() -> Outcome {
+fn timestamps() -> Outcome {
     const SLACK: Duration = Duration::from_secs(2);
     let before = SystemTime::now() - SLACK;
     fs::write("timed", "x")?;
-    let about = fs::metadata("timed")?;
-    for (what, time) in [("written", about.modified()?), ("read", about.accessed()?)] {
+    let metadata = fs::metadata("timed")?;
+    for (what, time) in [("written", metadata.modified()?), ("read", metadata.accessed()?)] {
         let is_true = time >= before && time <= SystemTime::now() + SLACK;
         ensure!(is_true, "a file was {what} at {time:?}");
     }
@@ -181,14 +181,14 @@ fn note_times() -> Outcome {
     Ok(())
 }
 
-/// Room that is set aside, holes, reading past all caches, and locks.
+/// Preallocation, holes, direct I/O and locks.
 fn fill() -> Outcome {
     let file = File::options()
         .read(true)
         .write(true)
         .create_new(true)
         .open("filled")?;
-    let length = || fs::metadata("filled").map(|about| about.len());
+    let length = || fs::metadata("filled").map(|metadata| metadata.len());
     fallocate(&file, FallocateFlags::empty(), 0, 2 * PAGE as i64)?;
     ensure!(
         length()? == 2 * PAGE as u64,
@@ -227,7 +227,7 @@ fn fill() -> Outcome {
     Ok(other.try_lock()?)
 }
 
-/// A change in memory that a file is mapped to.
+/// Writes through a shared memory mapping.
 fn map() -> Outcome {
     let file = File::options()
         .read(true)
@@ -235,7 +235,8 @@ fn map() -> Outcome {
         .create_new(true)
         .open("mapped")?;
     file.set_len(PAGE as u64)?;
-    // SAFETY: the whole page is of the file, which nobody cuts, and is used through this pointer alone until it is unmapped.
+    // SAFETY: the whole page is within the file, which nothing truncates, and is accessed only through this
+    // pointer until it is unmapped.
     unsafe {
         let flags = libc::PROT_READ | libc::PROT_WRITE;
         let at = libc::mmap(
@@ -261,8 +262,8 @@ fn map() -> Outcome {
     Ok(File::open(".")?.sync_all()?)
 }
 
-/// What is not served fails as on other file systems that lack it, so that programs do without.
-fn refuse() -> Outcome {
+/// Unsupported operations fail with the usual error codes, so that programs can fall back.
+fn unsupported_operations() -> Outcome {
     let unnamed = File::options()
         .write(true)
         .custom_flags(libc::O_TMPFILE)
@@ -273,7 +274,7 @@ fn refuse() -> Outcome {
         "a file without a name came to {unnamed:?}"
     );
     let (path, name) = (CString::new("filled")?, CString::new("user.x")?);
-    // SAFETY: both texts end with a zero, and the value has one byte.
+    // SAFETY: both strings are NUL-terminated, and the value is one byte long.
     let attribute = unsafe { libc::setxattr(path.as_ptr(), name.as_ptr(), c"x".as_ptr().cast(), 1, 0) };
     ensure!(
         Errno::result(attribute) == Err(Errno::EOPNOTSUPP),
@@ -289,7 +290,7 @@ fn refuse() -> Outcome {
     Ok(())
 }
 
-/// Who removes what it reads misses nothing.
+/// Removing entries while listing a directory skips none.
 fn list() -> Outcome {
     fs::create_dir("many")?;
     for number in 0..MANY {
@@ -304,7 +305,7 @@ fn list() -> Outcome {
     Ok(fs::remove_dir("many")?)
 }
 
-/// Names of which some are durable.
+/// Creates links, only some of which are synced.
 fn prepare() -> Outcome {
     fs::write("first", "kept")?;
     File::open("first")?.sync_all()?;

@@ -1,4 +1,4 @@
-//! Scenarios about processes that are asked to end, die in a loop, or get little time or memory.
+//! Scenarios for graceful shutdowns, crash loops, CPU throttling and memory exhaustion.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -11,24 +11,24 @@ use splitbrain_nemesis::process::{NodeState, Nodes};
 use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
 
 use crate::cluster::Cluster;
-use crate::faulting::{LEADER, build, ensure_proven, leader};
-use crate::node::{PATIENCE, PORT, ask};
+use crate::node::{PORT, TIMEOUT, send_request};
+use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
 
-/// A process that follows SIGTERM ends by it, one that ignores it is killed, and both run again.
+/// A process exits on SIGTERM, or is killed if it ignores the signal. In both cases it is restarted.
 pub(crate) fn terminate() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
-    let stubborn = Node(3);
+    let ignores_sigterm = Node(3);
     for (set, size) in [(NodeSet::Primaries, 1), (NodeSet::All, 3)] {
         if set == NodeSet::All {
-            let reply = ask(cluster.network.address(stubborn), "ignore SIGTERM");
+            let reply = send_request(cluster.network.address(ignores_sigterm), "ignore SIGTERM");
             ensure!(reply.as_deref() == Some("ignored"), "{reply:?}");
         }
         let before = cluster
             .nodes()
             .into_iter()
-            .map(|node| cluster.wait_until_answers(node))
+            .map(|node| cluster.wait_until_responds(node))
             .collect::<Result<Vec<u32>, _>>()?;
         let mut fault = faults::build(&ScheduledFault {
             id: 0,
@@ -43,30 +43,30 @@ pub(crate) fn terminate() -> Outcome {
             seed: 5,
         });
         fault.set_up(arena)?;
-        let struck = fault.start(arena)?;
-        ensure!(struck.len() == size, "{set}: {struck:?}");
+        let targets = fault.start(arena)?;
+        ensure!(targets.len() == size, "{set}: {targets:?}");
         for node in cluster.nodes() {
             ensure!(
-                cluster.ping(node).is_some() != struck.contains(&node),
+                cluster.ping(node).is_some() != targets.contains(&node),
                 "{set}: {node} should have ended, or not"
             );
         }
         let evidence = fault.evidence_during(arena)?;
-        ensure_proven(&evidence)?;
+        ensure_confirmed(&evidence)?;
         let killed = evidence
             .sentences
             .iter()
-            .filter(|said| said.contains("was killed"));
+            .filter(|sentence| sentence.contains("was killed"));
         ensure!(
             killed.count() == usize::from(set == NodeSet::All),
             "{set}: {evidence:?}"
         );
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
         for (node, before) in cluster.nodes().into_iter().zip(before) {
-            let pid = cluster.wait_until_answers(node)?;
+            let pid = cluster.wait_until_responds(node)?;
             ensure!(
-                (before != pid) == struck.contains(&node),
+                (before != pid) == targets.contains(&node),
                 "{set}: {node} is another process, or not"
             );
         }
@@ -78,11 +78,11 @@ pub(crate) fn terminate() -> Outcome {
     Ok(())
 }
 
-/// One process of the leader after the other is killed, also where another fault kills it in between.
+/// Successive processes of the leader are killed, even if another fault kills it in between.
 pub(crate) fn crash_loop() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
-    let before = cluster.wait_until_answers(LEADER)?;
+    let before = cluster.wait_until_responds(LEADER)?;
     let mut fault = build(FaultVariant::CrashLoop(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the leader was not struck");
@@ -98,33 +98,33 @@ pub(crate) fn crash_loop() -> Outcome {
         }
         thread::sleep(Duration::from_millis(1));
     }
-    ensure_proven(&fault.evidence_during(arena)?)?;
+    ensure_confirmed(&fault.evidence_during(arena)?)?;
     let mut kill = build(FaultVariant::Kill(NodeSet::All), 1);
     kill.start(arena)?;
     thread::sleep(Duration::from_millis(250));
     fault.keep_up(arena)?;
-    ensure_proven(&kill.evidence_during(arena)?)?;
+    ensure_confirmed(&kill.evidence_during(arena)?)?;
     kill.stop(arena)?;
-    ensure_proven(&kill.evidence_after(arena)?)?;
+    ensure_confirmed(&kill.evidence_after(arena)?)?;
     fault.stop(arena)?;
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
-    cluster.wait_until_all_answer()?;
-    let after = cluster.wait_until_answers(LEADER)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
+    cluster.wait_until_all_respond()?;
+    let after = cluster.wait_until_responds(LEADER)?;
     fault.keep_up(arena)?;
     ensure!(!seen.contains(&after), "the leader is one of {seen:?} still");
     Ok(())
 }
 
-/// A slow process answers still, is stopped most of the time, can be paused like any other, and is fast again afterwards.
+/// A throttled process is stopped most of the time, can still be paused, and runs normally after healing.
 pub(crate) fn slow_cpu() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
-    let pid = cluster.wait_until_answers(LEADER)?;
+    let pid = cluster.wait_until_responds(LEADER)?;
     let mut fault = build(FaultVariant::SlowCpu(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the leader was not struck");
-    // Looked at by others than the fault: the letter of the state in the kernel's own words.
+    // Sample the process state in /proc, independently of the fault's own evidence.
     let mut stopped = 0;
     for _ in 0..200 {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
@@ -132,20 +132,20 @@ pub(crate) fn slow_cpu() -> Outcome {
         thread::sleep(Duration::from_millis(5));
     }
     ensure!((50..200).contains(&stopped), "stopped in {stopped} of 200 looks");
-    ensure_proven(&fault.evidence_during(arena)?)?;
+    ensure_confirmed(&fault.evidence_during(arena)?)?;
 
     let mut pause = build(FaultVariant::Pause(NodeSet::Primaries), 1);
     ensure!(pause.start(arena)? == leader(), "the leader was not paused");
     thread::sleep(Duration::from_millis(300));
-    ensure_proven(&pause.evidence_during(arena)?)?;
+    ensure_confirmed(&pause.evidence_during(arena)?)?;
     pause.stop(arena)?;
-    ensure_proven(&pause.evidence_after(arena)?)?;
+    ensure_confirmed(&pause.evidence_after(arena)?)?;
 
-    ensure_proven(&fault.evidence_during(arena)?)?;
+    ensure_confirmed(&fault.evidence_during(arena)?)?;
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
     ensure!(
-        cluster.wait_until_answers(LEADER)? == pid,
+        cluster.wait_until_responds(LEADER)? == pid,
         "it is another process"
     );
     ensure!(
@@ -155,12 +155,12 @@ pub(crate) fn slow_cpu() -> Outcome {
     Ok(())
 }
 
-/// A process that asks for more memory than it has ends and says so; one that does not ask lives on.
+/// A process that allocates under the limit logs the failure and exits. One that does not allocate survives.
 pub(crate) fn memory() -> Outcome {
     let cluster = Cluster::start(3)?;
     let (arena, address) = (cluster.arena(&leader), cluster.network.address(LEADER));
-    let pid = cluster.wait_until_answers(LEADER)?;
-    // Held open, so that the process needs no thread for it.
+    let pid = cluster.wait_until_responds(LEADER)?;
+    // The connection is opened before the fault, so that the node needs no new thread under the limit.
     let take = |stream: &mut TcpStream| -> std::io::Result<String> {
         let mut reply = String::new();
         stream.write_all(b"take 50000000\n")?;
@@ -169,8 +169,8 @@ pub(crate) fn memory() -> Outcome {
     };
     let connect = || -> std::io::Result<TcpStream> {
         let mut stream = TcpStream::connect((address, PORT))?;
-        // Fifty megabytes are 12,000 pages, each of which the kernel has to find and to clear.
-        stream.set_read_timeout(Some(20 * PATIENCE))?;
+        // The kernel must allocate and clear 12,000 pages for 50 MB.
+        stream.set_read_timeout(Some(20 * TIMEOUT))?;
         take(&mut stream).map(|_| stream)
     };
 
@@ -178,9 +178,9 @@ pub(crate) fn memory() -> Outcome {
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the leader was not struck");
-    ensure_proven(&fault.evidence_during(arena)?)?;
+    ensure_confirmed(&fault.evidence_during(arena)?)?;
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
     ensure!(
         take(&mut spared)? == "100000000 bytes\n",
         "it got no memory afterwards"
@@ -194,39 +194,39 @@ pub(crate) fn memory() -> Outcome {
         take(&mut stream).map_or(true, |reply| reply.is_empty()),
         "it got memory that was denied"
     );
-    cluster.wait_for_death(LEADER)?;
+    cluster.wait_for_exit(LEADER)?;
     let evidence = fault.evidence_during(arena)?;
-    ensure_proven(&evidence)?;
+    ensure_confirmed(&evidence)?;
     ensure!(
         evidence
             .sentences
             .iter()
-            .any(|said| said.contains("memory allocation of")),
+            .any(|sentence| sentence.contains("memory allocation of")),
         "{evidence:?}"
     );
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
     ensure!(
-        cluster.wait_until_answers(LEADER)? != pid,
+        cluster.wait_until_responds(LEADER)? != pid,
         "it is the same process"
     );
     take(&mut connect()?)?;
 
-    // What a program that has hardly begun lacks, it says as well.
+    // The fault must also be confirmed for a process that is still starting.
     for _ in 0..30 {
         cluster.processes.kill(LEADER)?;
         cluster.processes.start(LEADER)?;
         let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
         fault.start(arena)?;
         thread::sleep(Duration::from_millis(5));
-        ensure_proven(&fault.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_during(arena)?)?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
     }
     // A process that was denied memory while it started may have survived without ever serving.
     cluster.processes.kill(LEADER)?;
     cluster.processes.start(LEADER)?;
-    cluster.wait_until_answers(LEADER)?;
+    cluster.wait_until_responds(LEADER)?;
 
     // The message is on stdout, and the exit follows the fault.
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
@@ -237,10 +237,10 @@ pub(crate) fn memory() -> Outcome {
     fault.stop(arena)?;
     ensure!(!fault.is_settled(arena)?, "the exit was not awaited");
     stream.write_all(b"die 3\n")?;
-    cluster.wait_for_death(LEADER)?;
+    cluster.wait_for_exit(LEADER)?;
     ensure!(fault.is_settled(arena)?, "the exit was not noticed");
-    ensure_proven(&fault.evidence_after(arena)?)?;
-    cluster.wait_until_answers(LEADER)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
+    cluster.wait_until_responds(LEADER)?;
 
     // An exit without an out-of-memory message since the injection is a crash.
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
@@ -250,7 +250,7 @@ pub(crate) fn memory() -> Outcome {
     stderr.write_all(b"will exit when out of memory\n")?;
     fault.start(arena)?;
     stream.write_all(b"die 3\n")?;
-    cluster.wait_for_death(LEADER)?;
+    cluster.wait_for_exit(LEADER)?;
     let evidence = fault.evidence_during(arena)?;
     ensure!(
         !evidence.is_proof(),

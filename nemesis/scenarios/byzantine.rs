@@ -1,11 +1,11 @@
-//! Traitors: what they say is not so, while they are to lie, and is so afterwards.
+//! A scenario for Byzantine nodes, which forge responses during the fault and are honest after healing.
 
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Nodes;
 use splitbrain_nemesis::schedule::{FaultVariant, TraitorVariant};
 
 use crate::cluster::Cluster;
-use crate::faulting::{build, ensure_proven, leader};
+use crate::single_faults::{build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
 
 pub(crate) fn traitor() -> Outcome {
@@ -27,21 +27,21 @@ pub(crate) fn traitor() -> Outcome {
             "others lie than before"
         );
         for node in cluster.nodes() {
-            let tells_the_truth = cluster.ping(node).is_some();
-            ensure!(tells_the_truth != liars.contains(&node), "{node}: {liars:?}");
+            let is_honest = cluster.ping(node).is_some();
+            ensure!(is_honest != liars.contains(&node), "{node}: {liars:?}");
         }
         fault.keep_up(arena)?;
         if paused {
             cluster.processes.pause(liars[0])?;
         }
-        ensure_proven(&fault.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_during(arena)?)?;
         fault.stop(arena)?;
         let after = fault.evidence_after(arena)?;
         ensure!(after.objections.is_empty(), "{after:?}");
         if paused {
             cluster.processes.resume(liars[0])?;
         }
-        cluster.wait_until_all_answer()?;
+        cluster.wait_until_all_respond()?;
     }
     Ok(())
 }

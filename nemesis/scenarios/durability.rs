@@ -1,4 +1,4 @@
-//! Every way in which a program can make data durable, tried by a process on a disk that then loses power.
+//! Tests each method of making data durable, from a separate process, on a disk that then loses power.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,7 +16,7 @@ use crate::{Outcome, ensure};
 const PAGE: usize = 4096;
 
 /// Each way of writing a page, and whether the page must survive.
-const WAYS: [(&str, bool); 13] = [
+const WRITE_METHODS: [(&str, bool); 13] = [
     ("write", false),
     ("write direct", false),
     ("mmap", false),
@@ -40,7 +40,7 @@ pub(crate) fn syncs() -> Outcome {
         command.args(["sync-by", how]).arg(disk.data());
         disk.spawn(command.stdout(Stdio::piped()))
     };
-    for (how, is_durable) in WAYS {
+    for (how, is_durable) in WRITE_METHODS {
         let mut child = run(how)?;
         let mut line = String::new();
         BufReader::new(child.stdout.take().ok_or("there is no output")?).read_line(&mut line)?;

@@ -1,5 +1,5 @@
-//! Scenarios about links that carry packets badly. What is seen from the outside are datagrams to a port of the
-//! scenario's own, which are treated like those of any program, and round trips of the nodes' processes.
+//! Scenarios for impaired links. They measure round trips between the nodes, and send datagrams to a port of
+//! their own, which the faults treat like any other traffic.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -12,34 +12,34 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{DelayVariant, FaultKind, FaultVariant, LinksVariant};
 
 use crate::cluster::Cluster;
-use crate::faulting::{build, ensure_proven, milliseconds};
-use crate::node::ask;
+use crate::node::send_request;
+use crate::single_faults::{build, ensure_confirmed, milliseconds};
 use crate::{Outcome, ensure};
 
 const LEADER: Node = Node(2);
 const PORT: u16 = 9_000;
 const COUNT: u64 = 200;
 const ATTEMPTS: usize = 5;
-/// How long nothing must come any more until all has.
+/// A stream is over after this time without an arrival.
 const SILENCE: Duration = Duration::from_millis(700);
 
 fn leader() -> Vec<Node> {
     vec![LEADER]
 }
 
-/// What came of a stream of numbered datagrams.
+/// The observations of a stream of numbered datagrams.
 #[derive(Debug)]
 struct Stream {
-    /// How many different ones came.
+    /// The number of distinct datagrams that arrived.
     arrived: usize,
     copies: usize,
-    /// How many came after one that was sent later.
+    /// The number of datagrams that arrived after a later one.
     overtaken: usize,
-    /// From the first that was sent to the last that came.
+    /// The time from the first send to the last arrival.
     time: Duration,
 }
 
-/// Sends `COUNT` datagrams of so many bytes from `a` to `b`.
+/// Sends `COUNT` datagrams of `bytes` bytes each from `a` to `b`.
 fn stream(cluster: &Cluster, a: Node, b: Node, bytes: usize) -> Result<Stream, Box<dyn Error>> {
     let network = &cluster.network;
     let bind = |node| {
@@ -50,7 +50,7 @@ fn stream(cluster: &Cluster, a: Node, b: Node, bytes: usize) -> Result<Stream, B
     let (sender, receiver) = (bind(a)?, bind(b)?);
     let start = Instant::now();
     let (mut numbers, mut latest) = (BTreeSet::new(), 0);
-    let (mut came, mut overtaken, mut time) = (0, 0, Duration::ZERO);
+    let (mut received, mut overtaken, mut time) = (0, 0, Duration::ZERO);
     let mut receive = || -> Result<(), std::io::Error> {
         let mut buffer = [0; 8];
         loop {
@@ -63,13 +63,13 @@ fn stream(cluster: &Cluster, a: Node, b: Node, bytes: usize) -> Result<Stream, B
             }
             let number = u64::from_le_bytes(buffer);
             numbers.insert(number);
-            came += 1;
+            received += 1;
             overtaken += usize::from(number < latest);
             latest = latest.max(number);
             time = start.elapsed();
         }
     };
-    // It reads as it goes: no buffer needs to hold all.
+    // Receive while sending, so that the socket buffer does not overflow.
     receiver.set_nonblocking(true)?;
     let mut datagram = vec![0; bytes.max(8)];
     for number in 0..COUNT {
@@ -82,22 +82,22 @@ fn stream(cluster: &Cluster, a: Node, b: Node, bytes: usize) -> Result<Stream, B
     receive()?;
     Ok(Stream {
         arrived: numbers.len(),
-        copies: came - numbers.len(),
+        copies: received - numbers.len(),
         overtaken,
         time,
     })
 }
 
-/// How long the process of `a` takes to ask that of `b` over a new connection: two round trips.
-fn asked_ms(cluster: &Cluster, a: Node, b: Node) -> Option<f64> {
+/// The latency of a request from `a` to `b` over a new connection, which takes two round trips.
+fn request_ms(cluster: &Cluster, a: Node, b: Node) -> Option<f64> {
     let start = Instant::now();
     let request = format!("reach {}", cluster.network.address(b));
-    (ask(cluster.network.address(a), &request)? == "yes").then(|| milliseconds(start))
+    (send_request(cluster.network.address(a), &request)? == "yes").then(|| milliseconds(start))
 }
 
-/// Whether a stream is what a variant makes of it.
+/// Whether a stream shows the effect of a variant.
 fn is_impaired(variant: FaultVariant, seen: &Stream) -> bool {
-    let whole = seen.arrived == COUNT as usize;
+    let is_complete = seen.arrived == COUNT as usize;
     match variant {
         FaultVariant::Delay(variant) => {
             let least_ms = match variant {
@@ -105,38 +105,41 @@ fn is_impaired(variant: FaultVariant, seen: &Stream) -> bool {
                 DelayVariant::LeaderLinks => 80,
                 DelayVariant::HeavyTail => 5,
             };
-            whole && seen.overtaken == 0 && seen.copies == 0 && seen.time >= Duration::from_millis(least_ms)
+            is_complete
+                && seen.overtaken == 0
+                && seen.copies == 0
+                && seen.time >= Duration::from_millis(least_ms)
         }
-        FaultVariant::Reorder(_) => whole && seen.overtaken > 0 && seen.copies == 0,
-        FaultVariant::Duplicate(_) => whole && (20..90).contains(&seen.copies),
+        FaultVariant::Reorder(_) => is_complete && seen.overtaken > 0 && seen.copies == 0,
+        FaultVariant::Duplicate(_) => is_complete && (20..90).contains(&seen.copies),
         FaultVariant::Corrupt(_) => (150..COUNT as usize).contains(&seen.arrived) && seen.copies == 0,
-        // 200 datagrams of 1,000 bytes, of which what waits for more than a fifth of a second is lost.
+        // Of 200 datagrams of 1,000 bytes, those that would be queued for more than 200 ms are dropped.
         FaultVariant::Slow(_) => seen.arrived < 100 && seen.time >= Duration::from_millis(100),
         _ => false,
     }
 }
 
-fn is_whole(seen: &Stream) -> bool {
+fn is_intact(seen: &Stream) -> bool {
     seen.arrived == COUNT as usize && seen.overtaken == 0 && seen.copies == 0
 }
 
-/// A busy machine may let a connection wait, or its processors take datagrams in another order, but not each time.
+/// Retries, because a busy machine can occasionally delay a connection or reorder datagrams.
 fn ensure_healed(cluster: &Cluster, bytes: usize) -> Outcome {
     let mut seen = stream(cluster, LEADER, Node(1), bytes)?;
     for _ in 1..ATTEMPTS {
-        if is_whole(&seen) {
+        if is_intact(&seen) {
             break;
         }
         seen = stream(cluster, LEADER, Node(1), bytes)?;
     }
-    ensure!(is_whole(&seen), "not healed: {seen:?}");
+    ensure!(is_intact(&seen), "not healed: {seen:?}");
     let all_reachable = (0..ATTEMPTS).any(|_| cluster.reachable().len() == 6);
     ensure!(all_reachable, "not healed: not all nodes reach each other");
     Ok(())
 }
 
-/// Every variant of a kind has its effect on the links that it should and on no other, together with
-/// a partition, and has none afterwards.
+/// Every variant of a fault type affects only its targeted links, is confirmed during a partition, and has no
+/// effect after healing.
 pub(crate) fn impair(kind: &str) -> Outcome {
     let kind: FaultKind = kind.parse()?;
     let cluster = Cluster::start(3)?;
@@ -145,27 +148,27 @@ pub(crate) fn impair(kind: &str) -> Outcome {
         let mut fault = build(variant, 1);
         fault.set_up(arena)?;
         let start = Instant::now();
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         let injected_ms = milliseconds(start);
         let of_leader = variant.aims_at_leader();
         ensure!(
-            struck == if of_leader { leader() } else { cluster.nodes() },
-            "{struck:?}"
+            targets == if of_leader { leader() } else { cluster.nodes() },
+            "{targets:?}"
         );
         let bytes = if kind == FaultKind::Slow { 1_000 } else { 8 };
         let seen = stream(&cluster, LEADER, Node(1), bytes)?;
         ensure!(is_impaired(variant, &seen), "{variant}: {seen:?}");
         if of_leader {
             let seen = stream(&cluster, Node(1), Node(3), bytes)?;
-            // A machine that is busy loses no datagrams, and makes no copies.
+            // A busy machine can delay or reorder datagrams, but does not lose or duplicate them.
             ensure!(
                 seen.arrived == COUNT as usize && seen.copies == 0,
                 "{variant} elsewhere: {seen:?}"
             );
         }
         if variant == FaultVariant::Delay(DelayVariant::AllLinks) {
-            // Whether it was asked in time at all depends on the machine.
-            let is_short = asked_ms(&cluster, LEADER, Node(1)).is_some_and(|asked_ms| asked_ms < 160.0);
+            // On a busy machine, the request may time out.
+            let is_short = request_ms(&cluster, LEADER, Node(1)).is_some_and(|request_ms| request_ms < 160.0);
             ensure!(!is_short, "{variant}: two round trips took less than 160 ms");
         }
         ensure!(
@@ -178,15 +181,15 @@ pub(crate) fn impair(kind: &str) -> Outcome {
         let start = Instant::now();
         let evidence = fault.evidence_during(arena)?;
         let observed_ms = milliseconds(start);
-        ensure_proven(&evidence)?;
-        ensure_proven(&cut.evidence_during(arena)?)?;
+        ensure_confirmed(&evidence)?;
+        ensure_confirmed(&cut.evidence_during(arena)?)?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
         cut.stop(arena)?;
-        ensure_proven(&cut.evidence_after(arena)?)?;
-        let whole =
-            (0..3).any(|_| stream(&cluster, LEADER, Node(1), bytes).is_ok_and(|seen| is_whole(&seen)));
-        ensure!(whole, "{variant}: not healed");
+        ensure_confirmed(&cut.evidence_after(arena)?)?;
+        let is_complete =
+            (0..3).any(|_| stream(&cluster, LEADER, Node(1), bytes).is_ok_and(|seen| is_intact(&seen)));
+        ensure!(is_complete, "{variant}: not healed");
         ensure!(cluster.reachable().len() == 6, "{variant}: not healed");
         fault.stop(arena)?;
         ensure!(
@@ -201,7 +204,7 @@ pub(crate) fn impair(kind: &str) -> Outcome {
     Ok(())
 }
 
-/// All kinds are had together, each is proven by itself, and they are healed in another order.
+/// All impairments are active at once, are confirmed independently, and are healed in a different order.
 pub(crate) fn impair_together() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
@@ -223,9 +226,9 @@ pub(crate) fn impair_together() -> Outcome {
         "{seen:?}"
     );
     for index in [1, 0, 4, 2, 3] {
-        ensure_proven(&parts[index].evidence_during(arena)?)?;
+        ensure_confirmed(&parts[index].evidence_during(arena)?)?;
         parts[index].stop(arena)?;
-        ensure_proven(&parts[index].evidence_after(arena)?)?;
+        ensure_confirmed(&parts[index].evidence_after(arena)?)?;
     }
     ensure_healed(&cluster, 8)
 }

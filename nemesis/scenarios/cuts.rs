@@ -1,5 +1,5 @@
-//! Scenarios about the cuts: a connection or a datagram from the outside fails while one is in force, and
-//! passes before and after.
+//! Scenarios for the `cut` faults. An independent connection or datagram must fail while one is active, and
+//! pass before and after.
 
 use std::collections::BTreeSet;
 use std::thread;
@@ -12,10 +12,10 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
 
 use crate::cluster::Cluster;
-use crate::faulting::{build, ensure_proven, milliseconds};
+use crate::single_faults::{build, ensure_confirmed, milliseconds};
 use crate::{Outcome, ensure};
 
-const NOBODY: fn() -> Vec<Node> = Vec::new;
+const NO_LEADERS: fn() -> Vec<Node> = Vec::new;
 
 fn scheduled(shape: CutShape, seed: u64, nodes: Vec<Node>) -> ScheduledFault {
     ScheduledFault {
@@ -32,10 +32,10 @@ fn scheduled(shape: CutShape, seed: u64, nodes: Vec<Node>) -> ScheduledFault {
     }
 }
 
-/// Cuts that hold all the while: who reaches whom is what the grudge says, as the nodes' processes see it.
+/// Under a static cut, the connectivity that the nodes observe matches the grudge.
 pub(crate) fn cut() -> Outcome {
     let cluster = Cluster::start(5)?;
-    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NOBODY));
+    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NO_LEADERS));
     for (shape, seed, named) in [
         (CutShape::MinorityThird, 1, vec![]),
         (CutShape::MinorityThird, 1, vec![Node(2), Node(4)]),
@@ -48,9 +48,9 @@ pub(crate) fn cut() -> Outcome {
         let mut fault = faults::build(&scheduled);
         fault.set_up(arena)?;
         let start = Instant::now();
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         let injected_ms = milliseconds(start);
-        let grudge = scheduled.grudge(&nodes, &struck);
+        let grudge = scheduled.grudge(&nodes, &targets);
         let reachable = cluster.reachable();
         for (a, b) in nodes.iter().flat_map(|a| nodes.iter().map(move |b| (*a, *b))) {
             ensure!(
@@ -67,10 +67,10 @@ pub(crate) fn cut() -> Outcome {
         }
         let partition = FaultVariant::Partition(PartitionShape::Halves);
         overlapping_partition(&cluster, partition, || {
-            ensure_proven(&fault.evidence_during(arena)?)
+            ensure_confirmed(&fault.evidence_during(arena)?)
         })?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
         ensure!(cluster.reachable().len() == 20, "{shape}: not healed");
         fault.stop(arena)?;
         ensure!(
@@ -82,40 +82,40 @@ pub(crate) fn cut() -> Outcome {
     Ok(())
 }
 
-/// Does `work` while a partition is in force too, which is proven as well.
+/// Runs `work` during a partition, which must also be confirmed.
 fn overlapping_partition(
     cluster: &Cluster,
     variant: FaultVariant,
     work: impl FnOnce() -> Outcome,
 ) -> Outcome {
-    let arena = cluster.arena(&NOBODY);
+    let arena = cluster.arena(&NO_LEADERS);
     let mut partition = build(variant, 3);
     partition.start(arena)?;
     let outcome = work();
     let evidence = partition.evidence_during(arena)?;
     partition.stop(arena)?;
     outcome?;
-    ensure_proven(&evidence)?;
-    ensure_proven(&partition.evidence_after(arena)?)
+    ensure_confirmed(&evidence)?;
+    ensure_confirmed(&partition.evidence_after(arena)?)
 }
 
-/// Clients do not reach the nodes that they are cut off from, which reach each other all the same.
+/// Clients cannot reach the targeted nodes, but the nodes still reach each other.
 pub(crate) fn clients() -> Outcome {
     let cluster = Cluster::start(3)?;
-    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NOBODY));
+    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NO_LEADERS));
     for named in [vec![], vec![Node(1), Node(3)]] {
         let scheduled = scheduled(CutShape::Clients, 1, named.clone());
         let mut fault = faults::build(&scheduled);
         fault.set_up(arena)?;
-        let struck = fault.start(arena)?;
-        ensure!(struck.len() == named.len().max(1), "{struck:?} were struck");
+        let targets = fault.start(arena)?;
+        ensure!(targets.len() == named.len().max(1), "{targets:?} were struck");
         for node in &nodes {
             ensure!(
-                cluster.ping(*node).is_some() != struck.contains(node),
+                cluster.ping(*node).is_some() != targets.contains(node),
                 "{node} should answer its clients, or not"
             );
         }
-        // Asked by way of a node that clients do reach.
+        // The cut must not affect the probe channel of partitions.
         let mut round = cluster.network.probe(Channel::Partitions)?;
         let missing = round.wait(|_, _| true, Duration::from_secs(2))?;
         ensure!(
@@ -129,10 +129,10 @@ pub(crate) fn clients() -> Outcome {
             missing.is_empty(),
             "nodes are cut off from each other: {missing:?}"
         );
-        ensure_proven(&fault.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_during(arena)?)?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
-        cluster.wait_until_all_answer()?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
+        cluster.wait_until_all_respond()?;
         fault.stop(arena)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
@@ -142,15 +142,15 @@ pub(crate) fn clients() -> Outcome {
     Ok(())
 }
 
-/// Links that flap are seen down and up from the outside, and those that do not are up.
+/// Independent connections observe flapping links both down and up.
 pub(crate) fn flapping() -> Outcome {
     let cluster = Cluster::start(3)?;
-    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NOBODY));
+    let (nodes, arena) = (cluster.nodes(), cluster.arena(&NO_LEADERS));
     let mut fault = build(FaultVariant::Cut(CutShape::Flapping), 4);
     fault.set_up(arena)?;
-    let struck = fault.start(arena)?;
+    let targets = fault.start(arena)?;
     let (mut down, mut up) = (BTreeSet::new(), BTreeSet::new());
-    // Until each of them was down and up; a busy machine takes longer.
+    // Continue until each link that was down has also been up. A busy machine takes longer.
     let deadline = Instant::now() + Duration::from_secs(20);
     let flaps = |down: &BTreeSet<_>, up: &BTreeSet<_>| !down.is_empty() && down.is_subset(up);
     while !flaps(&down, &up) && Instant::now() < deadline {
@@ -168,11 +168,11 @@ pub(crate) fn flapping() -> Outcome {
         thread::sleep(Duration::from_millis(20));
     }
     ensure!(flaps(&down, &up), "down were {down:?}, up were {up:?}");
-    ensure!(!struck.is_empty(), "nobody was struck");
+    ensure!(!targets.is_empty(), "nobody was struck");
     let evidence = fault.evidence_during(arena)?;
-    ensure_proven(&evidence)?;
+    ensure_confirmed(&evidence)?;
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
     ensure!(cluster.reachable().len() == 6, "not healed");
     ensure!(
         !fault.evidence_during(arena)?.is_proof(),

@@ -1,5 +1,5 @@
-//! Scenarios about the network, processes, and each fault by itself: a probe from the outside fails while it is in
-//! force, and works before and after.
+//! Scenarios for the network, process control and individual faults. An independent probe must fail while a
+//! fault is active, and succeed before and after.
 
 use std::fs;
 use std::time::Instant;
@@ -42,7 +42,7 @@ pub(crate) fn build(variant: FaultVariant, seed: u64) -> Box<dyn Fault> {
     })
 }
 
-pub(crate) fn ensure_proven(evidence: &Evidence) -> Outcome {
+pub(crate) fn ensure_confirmed(evidence: &Evidence) -> Outcome {
     ensure!(evidence.is_proof(), "not proven: {evidence:?}");
     Ok(())
 }
@@ -77,7 +77,7 @@ pub(crate) fn network(count: u16) -> Outcome {
 pub(crate) fn process() -> Outcome {
     let cluster = Cluster::start(2)?;
     let (node, nodes) = (Node(1), &cluster.processes);
-    let pid = cluster.wait_until_answers(node)?;
+    let pid = cluster.wait_until_responds(node)?;
     ensure!(
         nodes.state(node)? == NodeState::Running { pid },
         "another process answers"
@@ -106,7 +106,7 @@ pub(crate) fn process() -> Outcome {
     );
     let again = nodes.start(node)?;
     ensure!(
-        cluster.wait_until_answers(node)? == again && again != pid,
+        cluster.wait_until_responds(node)? == again && again != pid,
         "it was not started again"
     );
     ensure!(
@@ -114,14 +114,14 @@ pub(crate) fn process() -> Outcome {
         "an unknown node was killed"
     );
 
-    crate::node::ask(cluster.network.address(node), "die 101");
+    crate::node::send_request(cluster.network.address(node), "die 101");
     let deadline = Instant::now() + std::time::Duration::from_secs(5);
     while nodes.unexpected_exits()?.is_empty() {
         ensure!(Instant::now() < deadline, "the death was not noticed");
     }
-    let death = nodes.unexpected_exits()?.remove(0).to_string();
+    let exit = nodes.unexpected_exits()?.remove(0).to_string();
     let expected = "n1 exited with status 101; its last log lines: listening | told to die with 101";
-    ensure!(death == expected, "{death}");
+    ensure!(exit == expected, "{exit}");
     ensure!(
         matches!(nodes.pause(node), Err(ProcessError::Died(_))),
         "a dead process was paused"
@@ -133,9 +133,9 @@ pub(crate) fn process() -> Outcome {
             == 2,
         "a log was not appended to"
     );
-    let (deaths, killed) = nodes.kill_all();
+    let (exits, killed) = nodes.kill_all();
     killed?;
-    ensure!(deaths.len() == 1, "a death was forgotten");
+    ensure!(exits.len() == 1, "a death was forgotten");
     Ok(())
 }
 
@@ -148,7 +148,7 @@ pub(crate) fn partition() -> Outcome {
             let mut fault = build(FaultVariant::Partition(shape), seed);
             fault.set_up(arena)?;
             let start = Instant::now();
-            let struck = fault.start(arena)?;
+            let targets = fault.start(arena)?;
             let (injected_ms, reachable) = (milliseconds(start), cluster.reachable());
             for (a, b) in nodes
                 .iter()
@@ -168,20 +168,20 @@ pub(crate) fn partition() -> Outcome {
                 );
             }
             if shape == PartitionShape::IsolatedLeader {
-                ensure!(struck == leader(), "{struck:?} were isolated, not the leader");
+                ensure!(targets == leader(), "{targets:?} were isolated, not the leader");
             }
             let start = Instant::now();
             let evidence = fault.evidence_during(arena)?;
             let observed_ms = milliseconds(start);
-            ensure_proven(&evidence)?;
+            ensure_confirmed(&evidence)?;
             ensure!(evidence.sentences.len() == grudge.pairs().count(), "{evidence:?}");
             ensure!(evidence.sentences[0].contains(" dropped "), "{evidence:?}");
             let start = Instant::now();
             fault.stop(arena)?;
             let healed_ms = milliseconds(start);
-            ensure_proven(&fault.evidence_after(arena)?)?;
+            ensure_confirmed(&fault.evidence_after(arena)?)?;
             ensure!(cluster.reachable().len() == 20, "{shape}: not healed");
-            // Healing what is healed does nothing; and without the drops there is no proof.
+            // Healing is idempotent, and a healed partition cannot be confirmed.
             fault.stop(arena)?;
             ensure!(
                 !fault.evidence_during(arena)?.is_proof(),
@@ -195,15 +195,15 @@ pub(crate) fn partition() -> Outcome {
     Ok(())
 }
 
-/// How many of 200 datagrams arrive from `a` at `b`, on a channel that only losses touch.
+/// How many of 200 datagrams from `a` reach `b`, on a channel that only packet loss affects.
 fn arrivals(cluster: &Cluster, a: Node, b: Node) -> Result<u64, Box<dyn std::error::Error>> {
     let mut round = cluster.network.probe_often(Channel::Losses, 200)?;
     round.wait(|_, _| true, std::time::Duration::from_millis(50))?;
     Ok(round.arrivals(Endpoint::Node(a), Endpoint::Node(b)))
 }
 
-/// Datagrams are lost on the ways that should lose some and on no other, and a partition that overlaps
-/// is proven by its own probes, as is the loss by its.
+/// Only the targeted directions lose datagrams. The loss and an overlapping partition are each confirmed by
+/// their own probes.
 pub(crate) fn loss() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
@@ -211,14 +211,14 @@ pub(crate) fn loss() -> Outcome {
         let mut fault = build(FaultVariant::Loss(variant), 1);
         fault.set_up(arena)?;
         let start = Instant::now();
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         let injected_ms = milliseconds(start);
         let of_leader = variant == LossVariant::Leader30Percent;
         ensure!(
-            struck == if of_leader { leader() } else { cluster.nodes() },
-            "{struck:?}"
+            targets == if of_leader { leader() } else { cluster.nodes() },
+            "{targets:?}"
         );
-        // One in ten: that 200 of 200 arrive has a chance of 1 in 10^9, that fewer than half do of less.
+        // At a loss of one in ten, all 200 arrive with a probability of about 1 in 10^9.
         let (lossy, other) = (
             arrivals(&cluster, LEADER, Node(1))?,
             arrivals(&cluster, Node(1), Node(3))?,
@@ -235,17 +235,17 @@ pub(crate) fn loss() -> Outcome {
         let start = Instant::now();
         let evidence = fault.evidence_during(arena)?;
         let observed_ms = milliseconds(start);
-        ensure_proven(&evidence)?;
+        ensure_confirmed(&evidence)?;
         ensure!(
             evidence.sentences.len() == if of_leader { 4 } else { 6 },
             "{evidence:?}"
         );
-        ensure_proven(&cut.evidence_during(arena)?)?;
+        ensure_confirmed(&cut.evidence_during(arena)?)?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
-        ensure_proven(&cut.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&cut.evidence_during(arena)?)?;
         cut.stop(arena)?;
-        ensure_proven(&cut.evidence_after(arena)?)?;
+        ensure_confirmed(&cut.evidence_after(arena)?)?;
         ensure!(
             arrivals(&cluster, LEADER, Node(1))? == 200,
             "{}: not healed",
@@ -272,30 +272,30 @@ pub(crate) fn kill() -> Outcome {
         let before: Vec<Option<u32>> = cluster.nodes().iter().map(|node| cluster.ping(*node)).collect();
         let mut fault = build(FaultVariant::Kill(set), 5);
         fault.set_up(arena)?;
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         ensure!(
-            struck.len() == size && (set != NodeSet::Primaries || struck == leader()),
-            "{set}: {struck:?}"
+            targets.len() == size && (set != NodeSet::Primaries || targets == leader()),
+            "{set}: {targets:?}"
         );
         for node in cluster.nodes() {
             ensure!(
-                cluster.ping(node).is_some() != struck.contains(&node),
+                cluster.ping(node).is_some() != targets.contains(&node),
                 "{set}: {node} should be dead, or not"
             );
         }
-        ensure_proven(&fault.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_during(arena)?)?;
         fault.stop(arena)?;
         let evidence = fault.evidence_after(arena)?;
-        ensure_proven(&evidence)?;
+        ensure_confirmed(&evidence)?;
         for (node, before) in cluster.nodes().into_iter().zip(before) {
-            let pid = cluster.wait_until_answers(node)?;
+            let pid = cluster.wait_until_responds(node)?;
             ensure!(
-                (before != Some(pid)) == struck.contains(&node),
+                (before != Some(pid)) == targets.contains(&node),
                 "{set}: {node} is another process, or not"
             );
         }
     }
-    // There is nobody to kill.
+    // No node is left to kill.
     for node in cluster.nodes() {
         cluster.processes.kill(node)?;
     }
@@ -320,30 +320,30 @@ pub(crate) fn pause() -> Outcome {
         let before: Vec<Option<u32>> = cluster.nodes().iter().map(|node| cluster.ping(*node)).collect();
         let mut fault = build(FaultVariant::Pause(set), 6);
         fault.set_up(arena)?;
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         ensure!(
-            struck.len() == size && (set != NodeSet::Primaries || struck == leader()),
-            "{set}: {struck:?}"
+            targets.len() == size && (set != NodeSet::Primaries || targets == leader()),
+            "{set}: {targets:?}"
         );
         for node in cluster.nodes() {
             ensure!(
-                cluster.ping(node).is_some() != struck.contains(&node),
+                cluster.ping(node).is_some() != targets.contains(&node),
                 "{set}: {node} should answer, or not"
             );
         }
-        for node in &struck {
+        for node in &targets {
             let states = cluster.processes.thread_states(*node)?;
             ensure!(
                 states.stopped == states.threads && states.threads >= THREADS,
                 "{states:?}"
             );
         }
-        ensure_proven(&fault.evidence_during(arena)?)?;
+        ensure_confirmed(&fault.evidence_during(arena)?)?;
         fault.stop(arena)?;
-        ensure_proven(&fault.evidence_after(arena)?)?;
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
         for (node, before) in cluster.nodes().into_iter().zip(before) {
             ensure!(
-                before == Some(cluster.wait_until_answers(node)?),
+                before == Some(cluster.wait_until_responds(node)?),
                 "{set}: {node} is another process"
             );
         }
@@ -360,8 +360,8 @@ fn read_clock(cluster: &Cluster, node: Node) -> Result<ClockReading, Box<dyn std
     Ok(control.execute(ClockCommand::Show, std::time::Duration::from_secs(1))?)
 }
 
-/// The clock of a struck node differs from the harness's by what it should, and runs on with it afterwards, also
-/// where the node was paused when it was to be set right.
+/// A targeted clock gains the expected offset, and runs at the correct rate after healing, even if the node
+/// was paused during the healing.
 pub(crate) fn clock() -> Outcome {
     let cluster = Cluster::start(1)?;
     let everyone = || vec![Node(1)];
@@ -375,7 +375,7 @@ pub(crate) fn clock() -> Outcome {
             fault.set_up(arena)?;
             ensure!(fault.start(arena)? == [node], "{variant}: it was not struck");
             std::thread::sleep(std::time::Duration::from_millis(700));
-            // Bounds, as wide as the readings took: on a busy machine no more is known.
+            // The width of the bounds is the round-trip time of the readings, which grows on a busy machine.
             let gained = read_clock(&cluster, node)?.gained_since(&before);
             // A busy machine may sleep for longer.
             let (low, high) = match variant.name() {
@@ -392,15 +392,15 @@ pub(crate) fn clock() -> Outcome {
             if paused {
                 cluster.processes.pause(node)?;
             }
-            ensure_proven(&fault.evidence_during(arena)?)?;
+            ensure_confirmed(&fault.evidence_during(arena)?)?;
             fault.stop(arena)?;
             let after = fault.evidence_after(arena)?;
             ensure!(after.objections.is_empty(), "{variant}: {after:?}");
             if paused {
                 cluster.processes.resume(node)?;
             }
-            cluster.wait_until_answers(node)?;
-            // It may be set right a moment after it goes on, and stands still until it is.
+            cluster.wait_until_responds(node)?;
+            // A resumed node executes the healing command late, and its clock may stay frozen briefly.
             std::thread::sleep(std::time::Duration::from_millis(300));
             let right = read_clock(&cluster, node)?;
             std::thread::sleep(std::time::Duration::from_millis(300));
@@ -438,26 +438,29 @@ pub(crate) fn overlap() -> Outcome {
                 let mut evidence = fault.evidence_during(arena)?;
                 fault.stop(arena)?;
                 evidence.extend(fault.evidence_after(arena)?);
-                ensure_proven(&evidence)?;
+                ensure_confirmed(&evidence)?;
             }
-            cluster.wait_until_all_answer()?;
+            cluster.wait_until_all_respond()?;
             ensure!(cluster.reachable().len() == 6, "not healed");
         }
     }
-    // The dead cannot be paused: another node is.
+    // The leader is down, so another node is paused.
     cluster.processes.kill(LEADER)?;
     let mut fault = build(FaultVariant::Pause(NodeSet::Primaries), 1);
-    let struck = fault.start(arena)?;
-    ensure!(struck.len() == 1 && struck != leader(), "{struck:?} were paused");
+    let targets = fault.start(arena)?;
+    ensure!(
+        targets.len() == 1 && targets != leader(),
+        "{targets:?} were paused"
+    );
     fault.stop(arena)?;
     Ok(())
 }
 
-/// Where no leader is known, another node is struck, and the evidence tells.
+/// If no leader is known, another node is targeted, and the evidence reports that.
 pub(crate) fn leaderless() -> Outcome {
     let cluster = Cluster::start(3)?;
-    let nobody = Vec::new;
-    let arena = cluster.arena(&nobody);
+    let no_leaders = Vec::new;
+    let arena = cluster.arena(&no_leaders);
     for (variant, done) in [
         (
             FaultVariant::Partition(PartitionShape::IsolatedLeader),
@@ -467,23 +470,23 @@ pub(crate) fn leaderless() -> Outcome {
         (FaultVariant::Pause(NodeSet::Primaries), "paused"),
     ] {
         let mut fault = build(variant, 3);
-        let struck = fault.start(arena)?;
+        let targets = fault.start(arena)?;
         let evidence = fault.evidence_during(arena)?;
         fault.stop(arena)?;
-        ensure!(struck.len() == 1, "{struck:?}");
-        ensure_proven(&evidence)?;
-        let told = format!(
+        ensure!(targets.len() == 1, "{targets:?}");
+        ensure_confirmed(&evidence)?;
+        let expected_sentence = format!(
             "no known leader could be {done}; {} was {done} instead",
-            struck[0]
+            targets[0]
         );
-        ensure!(evidence.sentences.contains(&told), "{evidence:?}");
-        ensure_proven(&fault.evidence_after(arena)?)?;
-        cluster.wait_until_all_answer()?;
+        ensure!(evidence.sentences.contains(&expected_sentence), "{evidence:?}");
+        ensure_confirmed(&fault.evidence_after(arena)?)?;
+        cluster.wait_until_all_respond()?;
     }
     Ok(())
 }
 
-/// Processes that are late to stop, as if a thread of theirs waited for a disk.
+/// Processes whose pauses time out, as if a thread were blocked on disk I/O.
 struct Late<'a>(&'a NodeProcesses);
 
 impl Nodes for Late<'_> {
@@ -564,7 +567,7 @@ impl Nodes for Late<'_> {
     }
 }
 
-/// A process that has got SIGSTOP is resumed, also if it was late to follow.
+/// A process that received SIGSTOP is resumed, even if the pause timed out.
 pub(crate) fn late() -> Outcome {
     let cluster = Cluster::start(3)?;
     let nodes = Late(&cluster.processes);
@@ -579,7 +582,7 @@ pub(crate) fn late() -> Outcome {
         "the leader answers though it is paused"
     );
     fault.stop(arena)?;
-    ensure_proven(&fault.evidence_after(arena)?)?;
-    cluster.wait_until_all_answer()?;
+    ensure_confirmed(&fault.evidence_after(arena)?)?;
+    cluster.wait_until_all_respond()?;
     Ok(())
 }
