@@ -1,4 +1,4 @@
-//! The connections of clients: lines in, lines out, many requests open on each.
+//! Client connections, which carry one request or reply per line and may have many requests pending.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,7 +66,7 @@ impl Outbox {
         }
     }
 
-    /// Whether two are of the same connection.
+    /// Whether both belong to the same connection.
     pub(crate) fn is(&self, other: &Self) -> bool {
         self.id == other.id
     }
@@ -175,16 +175,15 @@ struct Connection {
     me: NodeId,
     capabilities: Capabilities,
     outbox: Arc<Outbox>,
-    /// The name under which the last request came.
+    /// The client name in the last request.
     client: Arc<str>,
-    /// How many requests were handed to the core.
+    /// The number of requests that were passed to the core.
     handed: u64,
 }
 
 impl Connection {
-    /// Reads requests and writes replies until the client leaves. While a reply cannot be written nothing is read,
-    /// so a client that does not read its replies cannot fill the node's memory; nor is more read of a session than
-    /// can be served.
+    /// Reads requests and writes replies until the client disconnects. Reading stops while a write is
+    /// blocked, or while a session has a pending request, so that a client cannot exhaust the node's memory.
     async fn serve(mut self, mut stream: TcpStream, inputs: &mpsc::Sender<Input>) -> io::Result<()> {
         stream.set_nodelay(true)?;
         let (mut reader, mut writer) = stream.split();
@@ -196,7 +195,7 @@ impl Connection {
                     if let Err(error) = writer.write_all(&replies).await {
                         break Err(error);
                     }
-                    // It may be the reply that the next request of a session waited for.
+                    // This reply may unblock the next request of a session.
                     self.take_lines(&mut lines, inputs).await;
                 }
                 read = reader.read_buf(lines.buffer_mut()), if !self.is_serving() => match read {
@@ -211,7 +210,8 @@ impl Connection {
         ended
     }
 
-    /// Whether a request of a session is in the core's hands: those behind it wait. Every request has one reply.
+    /// Whether the core has a pending request of this session, which blocks the later ones. Every request
+    /// gets exactly one reply.
     fn is_serving(&self) -> bool {
         self.capabilities.has_sessions && self.outbox.served.load(Ordering::Relaxed) < self.handed
     }
@@ -223,7 +223,7 @@ impl Connection {
             match self.take_line(line) {
                 Ok((reply_to, request)) => {
                     self.handed += 1;
-                    // A send that fails finds the node stopping: the client sees its connection close.
+                    // The send fails only if the node is stopping, which closes the client's connection.
                     let requester = Requester::Line(reply_to);
                     let _ = inputs.send(Input::Client { requester, request }).await;
                 }
@@ -312,7 +312,7 @@ fn shell_request(
         RequestBody::Other { body, .. } => {
             let Asked { steps, form } = forms::asked(&body)?;
             let mode = mode(body.get("read_mode").and_then(Value::as_str))?;
-            // Steps that only read are served by the read mode.
+            // Read-only steps are served in the read mode.
             let request = match steps.iter().all(Step::is_read) {
                 true => ClientRequest::Read {
                     query: Query::Steps(steps).encode(),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use splitbrain_consensus::Time;
 use tokio::sync::Notify;
 
-/// How fast a node's clock runs: 1 is right, 1.05 gains 5 %.
+/// The rate of a node's clock: 1 is correct, and 1.05 gains 5 %.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ClockRate(f64);
 
@@ -82,18 +82,18 @@ impl ShellClock {
         self.state().at(Instant::now())
     }
 
-    /// The earliest real moment at which the clock, as it runs now, shows `time` or later.
+    /// The earliest real instant at which the clock reaches `time`, at its current rate.
     #[must_use]
     pub fn instant_of(&self, time: Time) -> Instant {
         self.state().instant_of(time, Instant::now())
     }
 
-    /// Sets the clock ahead by so many microseconds, or back.
+    /// Adds `micros` microseconds to the clock. A negative value sets it back.
     pub fn jump(&self, micros: i64) {
         self.alter(|state| state.micros = state.micros.saturating_add(micros));
     }
 
-    /// Lets the clock run at another rate from now on.
+    /// Changes the rate of the clock.
     pub fn set_rate(&self, rate: ClockRate) {
         self.alter(|state| state.rate = rate);
     }
@@ -113,7 +113,7 @@ impl ShellClock {
     }
 
     fn state(&self) -> MutexGuard<'_, ClockState> {
-        // A course is changed as a whole.
+        // The state is updated atomically, so it is valid even if the lock is poisoned.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(after(&state, millis(0)), Time(700_000));
         assert_eq!(after(&state, millis(500)), Time(700_000));
         assert_eq!(after(&state, millis(600)), Time(800_000));
-        // Even where that is before it started.
+        // This also holds for a time before the clock started.
         state.micros -= 500_000;
         assert_eq!(after(&state, millis(999)), Time(700_000));
         assert_eq!(after(&state, millis(1_500)), Time(1_200_000));

@@ -31,7 +31,7 @@ use tokio::time::sleep;
 use crate::byzantine::ByzantineMode;
 use crate::clock::ShellClock;
 
-/// How long the node waits when it cannot take a connection, as for want of descriptors.
+/// The delay after a failed accept, for example when no file descriptor is left.
 const ACCEPT_RETRY: Duration = Duration::from_millis(50);
 
 /// Listens at `path`, replacing any socket left by an earlier incarnation.

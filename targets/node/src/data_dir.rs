@@ -16,13 +16,13 @@ const INCARNATION: &str = "incarnation";
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirError {
-    /// Another process has it.
+    /// Another process has locked it.
     #[error("the data directory {path} is in use by another process")]
     InUse {
         /// The directory.
         path: PathBuf,
     },
-    /// The file of the boot counter holds something else.
+    /// The file of the incarnation counter is invalid.
     #[error("{path} should contain this node's start count, but contains {found:?}")]
     BadIncarnation {
         /// The file.
@@ -30,7 +30,7 @@ pub enum DataDirError {
         /// Its content.
         found: String,
     },
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error(transparent)]
     Io(#[from] WalError),
 }
@@ -48,7 +48,7 @@ impl DataDir {
     /// before it is used.
     ///
     /// # Errors
-    /// If another process has it, its boot counter is unreadable, or the system refuses.
+    /// If another process has locked it, its incarnation counter is unreadable, or an I/O operation fails.
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         fs::create_dir_all(path).map_err(WalError::io("create the directory", path))?;
         let lock_path = path.join(LOCK);

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use crate::clients::Outbox;
 use crate::services::Requester;
 
-/// How many requests may be open. Those beyond are refused.
+/// The maximum number of pending requests. Further ones are rejected.
 const MAX_PENDING: usize = 65_536;
-/// A request older than this is given up. A client gives up much sooner; this bounds the memory of requests that
-/// a protocol forgot, as it may when leadership changes.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(10);
+/// The timeout of a pending request. Clients time out much sooner; this bounds the memory of requests that a
+/// protocol has dropped, for example after a leader change.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Open requests by their number, which grows, so that the first is the oldest.
+/// The pending requests by sequence number, so that the first is the oldest.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     open: BTreeMap<u64, (Instant, Requester)>,
@@ -25,7 +25,7 @@ impl Pending {
         self.open.len() >= MAX_PENDING
     }
 
-    /// Notes a request and numbers it.
+    /// Registers a request, and assigns its sequence number.
     pub(crate) fn open(&mut self, requester: Requester, now: Instant) -> u64 {
         self.last += 1;
         self.open.insert(self.last, (now, requester));
@@ -37,20 +37,20 @@ impl Pending {
         self.open.remove(&seq).map(|(_, requester)| requester)
     }
 
-    /// Ends a request that is too old, if there is one.
+    /// Removes one expired request, if there is any.
     pub(crate) fn expire(&mut self, now: Instant) -> Option<Requester> {
         let oldest = self.open.first_entry()?;
-        (now >= oldest.get().0 + GIVE_UP_AFTER).then(|| oldest.remove().1)
+        (now >= oldest.get().0 + REQUEST_TIMEOUT).then(|| oldest.remove().1)
     }
 
-    /// When the oldest request becomes too old.
+    /// When the oldest request expires.
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
         self.open
             .first_key_value()
-            .map(|(_, (since, _))| *since + GIVE_UP_AFTER)
+            .map(|(_, (since, _))| *since + REQUEST_TIMEOUT)
     }
 
-    /// Forgets the requests of a client that left.
+    /// Drops the requests of a disconnected client.
     pub(crate) fn forget(&mut self, gone: &Outbox) {
         self.open.retain(|_, (_, requester)| !requester.is_at(gone));
     }
@@ -76,16 +76,16 @@ mod tests {
         let (first, second) = (ReplyTo::detached(), ReplyTo::detached());
         pending.open(Requester::Line(first.clone()), start);
         pending.open(Requester::Line(second), later);
-        assert_eq!(pending.next_expiry(), Some(start + GIVE_UP_AFTER));
+        assert_eq!(pending.next_expiry(), Some(start + REQUEST_TIMEOUT));
         assert!(
             pending
-                .expire(start + GIVE_UP_AFTER - Duration::from_nanos(1))
+                .expire(start + REQUEST_TIMEOUT - Duration::from_nanos(1))
                 .is_none()
         );
-        let expired = pending.expire(start + GIVE_UP_AFTER).unwrap();
+        let expired = pending.expire(start + REQUEST_TIMEOUT).unwrap();
         assert!(expired.is_at(&first.outbox));
-        assert!(pending.expire(start + GIVE_UP_AFTER).is_none());
-        assert_eq!(pending.next_expiry(), Some(later + GIVE_UP_AFTER));
+        assert!(pending.expire(start + REQUEST_TIMEOUT).is_none());
+        assert_eq!(pending.next_expiry(), Some(later + REQUEST_TIMEOUT));
     }
 
     #[test]

@@ -35,7 +35,7 @@ const BENCHMARK_OPTION: &str = "benchmark";
 /// Why a node did not start, or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The command line contradicts itself or names something unknown. A sentence for the user.
+    /// The arguments are inconsistent or name something unknown. This is the message for the user.
     #[error("{0}")]
     Configuration(String),
     /// The data directory cannot be used.
@@ -50,38 +50,38 @@ pub enum NodeError {
     /// The thread of the log panicked.
     #[error("stopped because the write-ahead log thread died")]
     LogThreadExited,
-    /// A snapshot of the log or of a peer is none of this service.
+    /// A snapshot from the log or from a peer does not belong to this service.
     #[error("stopped because a snapshot cannot be restored: {0}")]
     Snapshot(String),
-    /// No socket.
+    /// A listening socket cannot be bound.
     #[error("cannot listen on {addr}: {source}")]
     Listen {
-        /// Where.
+        /// The address.
         addr: SocketAddr,
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// No socket for orders to the clock.
+    /// The clock control socket cannot be bound.
     #[error("cannot listen for clock commands at {path}: {source}")]
     ClockControl {
-        /// Where.
+        /// The path.
         path: PathBuf,
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// No runtime, signal handler or standard output.
+    /// The runtime, a signal handler or standard output cannot be set up.
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
 }
 
-/// All that a node must know of itself.
+/// The configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config<O> {
     /// The node.
     pub id: NodeId,
     /// The voting members of a new cluster.
     pub members: Vec<NodeId>,
-    /// Its members without a vote.
+    /// Its non-voting members.
     pub observers: Vec<NodeId>,
     /// The peer address of each node, including this one.
     pub peers: BTreeMap<NodeId, SocketAddr>,
@@ -215,8 +215,8 @@ fn incarnation_seed(seed: u64, id: NodeId, incarnation: u64) -> u64 {
 /// The node as a process: runs until SIGTERM or SIGINT. Prints a line that begins with `listening` to standard
 /// output once clients can connect; everything else goes to standard error.
 ///
-/// The exit code is 0 after a signal, 2 for a command line that makes no sense, and 4 if the node cannot start or
-/// must not go on; 101 means that it panicked.
+/// The exit code is 0 after a signal, 2 for invalid arguments, 4 if the node cannot start or continue safely,
+/// and 101 after a panic.
 #[must_use]
 pub fn main(args: &NodeArgs) -> ExitCode {
     tracing_subscriber::fmt()
@@ -266,9 +266,9 @@ fn exit_on_panic() {
 /// Runs a node of the protocol `P` as this process: what [`main`] does for the protocol that the arguments name.
 ///
 /// # Errors
-/// If the arguments make no sense, the node cannot start, or it must not go on.
+/// If the arguments are invalid, or the node cannot start or continue safely.
 pub fn run<P: Hosted + 'static>(args: &NodeArgs) -> Result<(), NodeError> {
-    // The bug is the protocol's, or one of the objects that it replicates.
+    // The mutant belongs either to the protocol or to the replicated objects.
     let mutant = args.mutant.as_deref().and_then(|name| name.parse().ok());
     let of_protocol = args.mutant.as_deref().filter(|_| mutant.is_none());
     run_with::<P, _>(args, of_protocol, Lines::of::<P>(mutant))
@@ -297,11 +297,12 @@ pub(crate) fn run_with<P: Hosted + 'static, S: Service<P>>(
         clock_rate: args.clock_rate,
         clock_control: args.clock_control.clone(),
         options,
-        // That of the service is in its state.
+        // The service's mutant is already part of its state.
         mutant: None,
         peers,
     };
-    // One thread: several nodes share a machine, and all that is worth doing in parallel is the log's.
+    // A single thread, because several nodes share a machine, and only the log benefits from a thread of its
+    // own.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

@@ -1,12 +1,12 @@
 //! The one task that owns the core and the state machine.
 //!
-//! Where each duty of the contract is met:
+//! Where each obligation of the contract is met:
 //! 1. clock: [`Host::run`] first takes what has arrived, and [`Host::turn`] then reads the clock and ticks;
 //! 2. ready: [`Host::turn`] takes and executes one `ready` after each batch of inputs;
 //! 3. order: records go to the one log thread in the order of their position, and [`Host::persisted`] releases
 //!    held messages only up to the position that the thread reports;
-//! 4. persisted: [`Host::persisted`] alone says so, after that report;
-//! 5. effects: `effects` works them off in order.
+//! 4. persisted: [`Host::persisted`] alone notifies the core, after that report;
+//! 5. effects: `effects` executes them in order.
 //!
 //! Within a batch, peer messages are processed before client requests (they are concurrent, so any order is correct).
 //! Only peers and time change a core's role and term, so a read that is served immediately reports exactly the role and
@@ -36,8 +36,8 @@ use crate::serve::NodeError;
 use crate::services::{Requester, Service, Timers};
 use crate::wal::{Batch, Progress, Writer};
 
-/// How many inputs one turn takes. Enough to share the cost of a turn, few enough to keep its reading of the clock
-/// fresh.
+/// The maximum number of inputs per turn: enough to amortize the cost of a turn, and few enough to keep its
+/// clock reading current.
 const MAX_BATCH: usize = 1024;
 /// How many batches may wait for the disk before the node stops taking inputs.
 const MAX_UNPERSISTED: u64 = 1024;
@@ -180,7 +180,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             .map_or(deadline, |expiry| expiry.min(deadline))
     }
 
-    /// Proposes what is due by this node's clock, while it leads.
+    /// Proposes the timer commands that are due by this node's clock, if it is the leader.
     fn propose_due(&mut self, now: Instant) {
         let clock = self.clock.now();
         if self.core.status().role != Role::Leader {
@@ -194,7 +194,7 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
         }
     }
 
-    /// One batch of inputs, all of them received before the clock is read here.
+    /// Processes one batch of inputs, all of which were received before the clock is read here.
     fn turn(&mut self, batch: &mut Vec<Input>) -> Result<(), NodeError> {
         let now = Instant::now();
         self.core.tick(self.clock.now());
@@ -389,8 +389,8 @@ impl<P: Hosted, S: Service<P>> Host<P, S> {
             catch_up,
             ..
         } = self.core.status();
-        // The core may be ahead of the state machine by what arrived along with the question. One that has no log keeps its
-        // data itself, and the state machine is empty.
+        // Inputs of the same batch may have put the core ahead of the state machine. A core without a log
+        // keeps its own data, and its state machine is empty.
         let has_log = role != Role::Peer;
         let is_in_step = has_log
             && applied == self.executed

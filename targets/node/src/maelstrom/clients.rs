@@ -48,7 +48,7 @@ fn new_number(me: NodeId, nodes: usize) -> io::Result<u64> {
 pub(super) async fn accept(listener: TcpListener, me: NodeId, nodes: usize, events: mpsc::Sender<Event>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // No descriptor is left for one more connection. Others will end.
+            // No file descriptor is left, so wait for other connections to close.
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             continue;
         };

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use super::packet::Packet;
 
-/// The longest body that is recorded whole, in bytes.
+/// The longest body that is recorded in full, in bytes.
 const BODY_BYTES_MAX: usize = 1024;
-/// Once the journals of a run have about this size, bodies are cut short.
+/// Bodies are truncated once the journals of a run reach about this size.
 const RUN_BYTES: u64 = 256 << 20;
 const SHORT_BODY_BYTES: usize = 40;
 const NAME_BYTES_MAX: usize = 64;
@@ -33,7 +33,7 @@ impl Step {
     }
 }
 
-/// The reason for dropping a message to a name that nothing has.
+/// The reason for dropping a message to an unknown destination.
 pub const NO_SUCH_NODE: &str = "no such node";
 /// The reason for dropping a message to a client that does not belong to any of its requests.
 pub const NOT_A_RESPONSE: &str = "`in_reply_to` names no request";
@@ -82,12 +82,12 @@ impl<'a> Record<'a> {
 pub(super) struct Journal {
     file: File,
     pending: Vec<u8>,
-    /// How many more bytes may be written with whole bodies.
+    /// The number of bytes that may still be written before bodies are truncated.
     remaining_bytes: u64,
 }
 
 impl Journal {
-    /// Opens the journal of one of so many nodes. A node that is restarted continues it.
+    /// Opens the journal of one node in a cluster of `nodes`. A restarted node appends to it.
     pub(super) fn open(path: &Path, nodes: usize) -> io::Result<Self> {
         let file = File::options().create(true).append(true).open(path)?;
         let written = file.metadata()?.len();

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 pub const SHARED_DIR: &str = "/run/maelstrom";
 /// The file in it that holds the [`Settings`] as JSON.
 pub const SETTINGS_FILE: &str = "settings.json";
-/// The file in it that says which links are blocked, in the format of the nemesis.
+/// The file in it that lists the blocked links, in the format of the nemesis.
 pub const BLOCKED_FILE: &str = "blocked";
 
 /// The settings of a run.

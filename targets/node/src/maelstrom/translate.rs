@@ -9,7 +9,7 @@ use splitbrain_service::wire::{
 
 /// The translation of a client's request.
 pub(super) enum Translated {
-    /// Hand it to the program, in these words.
+    /// Send this body to the program.
     Program(Map<String, Value>, Encoding),
     /// Respond with this line.
     Host(Vec<u8>),
@@ -18,10 +18,10 @@ pub(super) enum Translated {
 /// The format in which the program's response is sent to the client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Encoding {
-    /// Those of registers, completed by what the client protocol has besides.
+    /// A register response, with the additional fields of the client protocol.
     #[default]
     Registers,
-    /// Its own: the request was one of another workload.
+    /// The program's own format, for requests of other workloads.
     Own,
 }
 

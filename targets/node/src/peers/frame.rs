@@ -9,12 +9,12 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio_util::bytes::BytesMut;
 use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
-/// The longest frame in bytes: far above any that a protocol sends, which cut their snapshots into pieces.
+/// The maximum frame size in bytes. The protocols send snapshots in chunks, so their frames are much smaller.
 pub(super) const MAX_FRAME_BYTES: usize = 64 * 1024 * 1024;
 /// The initial capacity of a frame. Most messages fit without a reallocation.
 const TYPICAL_FRAME_BYTES: usize = 128;
 
-/// Changes whenever the frames do.
+/// The version of the frame format.
 const VERSION: u32 = 3;
 
 /// The first frame on a connection.
@@ -23,7 +23,7 @@ pub(super) struct Hello {
     version: u32,
     /// The sender on this connection.
     pub(super) from: NodeId,
-    /// Whom it believes to have reached.
+    /// The node that the sender intended to connect to.
     pub(super) to: NodeId,
     /// The sender's incarnation.
     pub(super) incarnation: Incarnation,
@@ -92,8 +92,7 @@ impl<S: AsyncRead + Unpin> FrameReader<S> {
         }
     }
 
-    /// The next frame; `None` where the stream ends. Not to be called again after a future of it was
-    /// dropped unfinished and bytes may matter: only a connection that is given up is.
+    /// The next frame, or `None` at the end of the stream.
     pub(super) async fn next(&mut self) -> io::Result<Option<Frame>> {
         loop {
             if let Some(frame) = self.codec.decode(&mut self.received)? {

@@ -16,7 +16,7 @@ use crate::host::Input;
 
 /// The time within which a peer must identify itself.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long to wait when the system has no descriptor left for a connection.
+/// The delay after a failed accept, for example when no file descriptor is left.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The newest connection of each peer and lane. An older one, possibly from an earlier incarnation, is closed when a

@@ -1,4 +1,4 @@
-//! The connections that this node sends on, each kept up by a task of its own.
+//! The outgoing connections, each maintained by its own task.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,11 +17,11 @@ use tokio::time::{sleep, timeout};
 
 use super::frame::{Hello, encode_frame};
 
-/// How many messages may wait for one peer. The newest beyond are dropped.
+/// The capacity of a peer's queue. New messages are dropped while it is full.
 const QUEUE_MESSAGES: usize = 1024;
 /// A message that waited longer than this for its connection is dropped: it is outdated.
 const STALE_AFTER: Duration = Duration::from_millis(100);
-/// The waits after a refused attempt to connect: the first, and the longest.
+/// The initial and the maximum backoff after a refused connection.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 /// The timeout of a connection attempt, which bounds the time to reconnect after a partition heals. The kernel
@@ -32,7 +32,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
 /// that drops packets silently, TCP would otherwise double its retransmission timeout up to minutes, and keep waiting
 /// long after the partition has healed.
 const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(1);
-/// The same for a peer that acknowledges and does not read.
+/// The corresponding timeout for a peer that acknowledges packets but does not read them.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// This node's outgoing connections.
@@ -40,7 +40,7 @@ pub(crate) struct Outbound {
     links: BTreeMap<NodeId, Lanes>,
 }
 
-/// The connections to one peer, which take turns.
+/// The connections to one peer, which are used round-robin.
 struct Lanes {
     lanes: Vec<LinkHandle>,
     turn: AtomicUsize,
@@ -57,7 +57,7 @@ struct Queued {
 }
 
 impl Outbound {
-    /// Starts a task for each of so many connections to every peer but `me`.
+    /// Starts one task for each connection to every peer except `me`.
     pub(crate) fn start(
         me: NodeId,
         incarnation: Incarnation,
@@ -93,7 +93,7 @@ impl Outbound {
         self.links.contains_key(&node)
     }
 
-    /// Sends a message, or drops it: where the peer is unknown, unreachable or slow. Never waits.
+    /// Sends a message without blocking. It is dropped if the peer is unknown, unreachable or slow.
     pub(crate) fn send(&self, to: NodeId, message: &impl Serialize, now: Instant) {
         match encode_frame(message) {
             Ok(frame) => self.enqueue(to, frame, now),
@@ -135,14 +135,15 @@ impl Link {
                         Ok(()) => return,
                         Err(error) => tracing::info!(peer = %self.peer, "lost the connection: {error}"),
                     }
-                    // A peer that accepts and closes at once is not worth more haste than one that refuses.
+                    // Keep backing off from a peer that accepts connections and closes them at once.
                     if connected.elapsed() > BACKOFF_MAX {
                         backoff = BACKOFF_MIN;
                     }
                 }
                 Ok(Err(error)) => tracing::debug!(peer = %self.peer, "cannot connect: {error}"),
                 Err(_) => {
-                    // The attempt itself was the wait: a partition that drops silently looks like this.
+                    // No backoff is needed after a timeout, which is typical of a partition that drops
+                    // packets.
                     tracing::debug!(peer = %self.peer, "cannot connect: no response");
                     self.discard();
                     continue;

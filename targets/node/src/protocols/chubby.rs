@@ -8,7 +8,7 @@ use super::{Hosted, Pick};
 impl Hosted for Chubby {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Cached;
     const HAS_SESSIONS: bool = false;
-    /// The wire has no word of its own for epochs of a master.
+    /// The client protocol has no separate field for master epochs.
     const ERA: fn(u64) -> Era = Era::Term;
 
     /// Short and long leases, so that sessions sometimes expire and often outlast a failover, and cells whose members

@@ -41,8 +41,8 @@ pub trait Hosted: Protocol<Options: Configurable> {
     /// passed to the core after the previous one has completed.
     const HAS_SESSIONS: bool;
 
-    /// Over how many connections the messages to each peer are spread. A packet that is lost or late holds up all behind it on its own
-    /// connection, and none on the others; so messages overtake each other, which not every protocol gains by.
+    /// The number of connections to each peer. A lost or delayed packet blocks only its own connection, so
+    /// with several, messages can be reordered. Not every protocol benefits from that.
     const CONNECTIONS: usize = 1;
 
     /// The protocol's word for [`splitbrain_consensus::Status::term`], with its number.
@@ -86,8 +86,8 @@ pub trait Hosted: Protocol<Options: Configurable> {
         Err(UnknownMutant(mutant.to_owned()))
     }
 
-    /// Settings that make a simulated run of some seconds, with so many ops in each, meet what real ones meet in minutes. Clocks
-    /// drift by up to `drift_ppm` parts per million there.
+    /// Settings with which a simulated run of a few seconds, at the given rate of ops, reaches the states
+    /// that take a real run minutes. The simulated clocks drift by up to `drift_ppm` parts per million.
     fn simulated_options(pick: Pick<'_>, rate: u32, drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let _ = (pick, rate, drift_ppm);
         Vec::new()
@@ -98,7 +98,7 @@ pub trait Hosted: Protocol<Options: Configurable> {
 pub trait ForProtocol {
     /// The operation's result.
     type Output;
-    /// Does it.
+    /// Runs the operation with the protocol `P`.
     fn with<P: Hosted + Simulated + 'static>(self) -> Self::Output;
 }
 
@@ -106,7 +106,7 @@ macro_rules! protocols {
     ($($name:literal => $protocol:ty,)*) => {
         const NAMES: &[&str] = &[$($name),*];
 
-        /// Does `what` with the protocol of this name; nothing if there is none.
+        /// Runs `what` with the protocol of this name. Returns `None` if there is no such protocol.
         pub fn with_protocol<F: ForProtocol>(name: &str, what: F) -> Option<F::Output> {
             match name {
                 $($name => Some(what.with::<$protocol>()),)*
@@ -145,7 +145,7 @@ impl ForProtocol for Run<'_> {
 /// receives a termination signal.
 ///
 /// # Errors
-/// If the arguments make no sense, the node cannot start, or it must not go on.
+/// If the arguments are invalid, or the node cannot start or continue safely.
 pub fn run_named(args: &NodeArgs) -> Result<(), NodeError> {
     let service = services::run_named(args);
     service

@@ -9,7 +9,7 @@ use super::{Hosted, Pick};
 impl Hosted for ParallelRaft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::ReadIndex;
     const HAS_SESSIONS: bool = false;
-    /// PolarFS has several between any two servers as well.
+    /// PolarFS also uses several connections between any two servers.
     const CONNECTIONS: usize = 4;
     const ERA: fn(u64) -> Era = Era::Term;
 
@@ -21,8 +21,8 @@ impl Hosted for ParallelRaft {
         }
     }
 
-    /// Short election timeouts beside long ones. Look-behind buffers that one late message exhausts, small messages, so that
-    /// entries overtake each other, and are missing for a moment or until the next heartbeat; and snapshots in pieces.
+    /// Short and long election timeouts. Look-behind buffers that one late message exhausts. Small messages,
+    /// so that entries are reordered and leave holes, at most until the next heartbeat. Chunked snapshots.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let election_timeout_ms = pick(&[60, 100, 200]);
         vec![

@@ -8,7 +8,7 @@ use super::{Hosted, Pick};
 impl Hosted for Paxos {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Log;
     const HAS_SESSIONS: bool = false;
-    /// The wire has no word of its own for ballots.
+    /// The client protocol has no separate field for ballots.
     const ERA: fn(u64) -> Era = Era::Term;
 
     /// Short and long timeouts, so that candidates compete on a slow network. Small limits, to exercise full windows,

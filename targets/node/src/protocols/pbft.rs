@@ -8,7 +8,7 @@ use super::{Hosted, Pick};
 impl Hosted for Pbft {
     const DEFAULT_READ_MODE: ReadMode = ReadMode::Log;
     const HAS_SESSIONS: bool = false;
-    /// The wire has no word of its own for views.
+    /// The client protocol has no separate field for views.
     const ERA: fn(u64) -> Era = Era::Term;
 
     /// Short and long timeouts, so that views change while requests are in flight. Frequent checkpoints, to exercise

@@ -19,7 +19,8 @@ impl Hosted for Quorum {
     const HAS_SESSIONS: bool = false;
     const ERA: fn(u64) -> Era = Era::Term;
 
-    /// Keys live on all nodes, or on three: of five, two then have no copy. Some of these runs read one and write all three.
+    /// Keys are stored on all nodes or on three, so that two of five nodes have no replica. Some of these
+    /// runs use R = 1 and W = 3.
     fn simulated_options(pick: Pick<'_>, _rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let replicas: &[(&'static str, u64)] = match pick(&[0, 1, 2, 3]) {
             0 | 1 => &[],

@@ -21,8 +21,8 @@ impl Hosted for Raft {
         Raft::start_benchmark(mutant, setup, records, now)
     }
 
-    /// Short election timeouts beside long ones: on a slow network candidates then meet. Small limits, so that pieces of
-    /// snapshots, full windows and full messages are met.
+    /// Short and long election timeouts, so that candidates compete on a slow network. Small limits, to
+    /// exercise snapshot chunks, full windows and full messages.
     fn simulated_options(pick: Pick<'_>, _rate: u32, drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let election_timeout_ms = pick(&[60, 100, 200]);
         vec![

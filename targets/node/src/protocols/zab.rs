@@ -6,7 +6,7 @@ use splitbrain_zab::{ReadMode, Zab};
 
 use super::{Hosted, Pick};
 
-/// Above this rate, in ops a second, an epoch would use short counters up faster than a server can join.
+/// Above this rate, in ops per second, an epoch would exhaust a short counter before a server can join.
 const ROLLOVER_RATE_MAX: u32 = 1_000;
 
 impl Hosted for Zab {
@@ -24,7 +24,7 @@ impl Hosted for Zab {
         Zab::start_benchmark(mutant, setup, records, now)
     }
 
-    /// Short ticks beside long ones, limits between which nothing fits, small snapshots, and zxids that are used up.
+    /// Short and long ticks, tight limits, small snapshots, and zxid rollover.
     fn simulated_options(pick: Pick<'_>, rate: u32, _drift_ppm: u64) -> Vec<(&'static str, u64)> {
         let counter_max = |picked| match rate > ROLLOVER_RATE_MAX {
             true => u64::from(u32::MAX),

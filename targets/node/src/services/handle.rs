@@ -1,4 +1,4 @@
-//! The way from the connections of clients to the core, and the one loop that accepts them.
+//! The handle through which client connections reach the core, and the loop that accepts them.
 
 use std::io;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use super::{CoreReply, Requester};
 use crate::clients::ClientRequest;
 use crate::host::Input;
 
-/// How many clients may be connected at once. Connections beyond are closed.
+/// The maximum number of client connections. Further ones are closed.
 const MAX_CONNECTIONS: usize = 4096;
-/// How long to wait when the system has no descriptor left for a connection.
+/// The delay after a failed accept, for example when no file descriptor is left.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// The way to a node's core.
+/// A handle to a node's core.
 #[derive(Clone)]
 pub(crate) struct NodeHandle {
     /// The node.

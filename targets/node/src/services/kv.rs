@@ -40,7 +40,7 @@ impl Service<Raft> for Kv {
         accept(clients, move |stream| serve(stream, handle.clone()))
     }
 
-    /// Every lease ends when it was not renewed for its time.
+    /// A lease expires if it is not renewed within its TTL.
     fn timers(&self) -> Vec<Timer> {
         let end = |(id, renewed, ttl_s): (_, _, u64)| Timer {
             command: Command::End { id, renewed }.encode(),
@@ -105,7 +105,7 @@ fn failed(problem: &Problem) -> Response<Reply> {
     json_response(status, &body)
 }
 
-/// There is no result, though the request was understood.
+/// The error response to a valid request that could not be served.
 fn unserved(body: &ReplyBody) -> Response<Reply> {
     let text = match body {
         ReplyBody::Error { text, .. } => text.as_str(),

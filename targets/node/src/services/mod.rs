@@ -31,13 +31,13 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
     /// Serves clients forever.
     fn listen(clients: TcpListener, handle: NodeHandle) -> impl Future<Output = ()> + Send + 'static;
 
-    /// Completes a command of a client of this node by what the replicated state cannot know, such as the time.
+    /// Adds local information that the replicated state lacks, such as the time, to a client's command.
     fn complete(&mut self, command: Vec<u8>, now: Time) -> Vec<u8> {
         let _ = now;
         command
     }
 
-    /// A digest of all that was applied, where replicas are compared by one.
+    /// A digest of all applied commands, if the service has one for comparing replicas.
     fn digest(&self) -> Option<u64> {
         None
     }
@@ -51,7 +51,7 @@ pub(crate) trait Service<P: Hosted>: StateMachine + Send + 'static {
 /// The services that run on a protocol of their own choice, instead of [`Lines`] on any.
 pub(crate) const NAMES: &[&str] = &["kv", "znodes"];
 
-/// Runs the node of the service that the arguments name; nothing if there is none.
+/// Runs a node of the service that the arguments name. Returns `None` if there is no such service.
 pub(crate) fn run_named(args: &NodeArgs) -> Option<Result<(), NodeError>> {
     let name = args.mutant.as_deref();
     Some(match args.protocol.as_str() {

@@ -27,7 +27,7 @@ pub(crate) enum Payload {
 /// The party that waits for the reply to a request.
 #[derive(Debug)]
 pub(crate) enum Requester {
-    /// A client that speaks lines.
+    /// A client of the JSON lines protocol.
     Line(ReplyTo),
     /// A task that serves a client over another protocol. If the task has ended, the client has disconnected.
     Task(oneshot::Sender<CoreReply>),
@@ -61,6 +61,6 @@ impl Requester {
 }
 
 fn send_reply(task: oneshot::Sender<CoreReply>, served: Served, payload: Payload) {
-    // A task that waits no more has lost its client.
+    // The task stops waiting if its client disconnects.
     let _ = task.send(CoreReply { served, payload });
 }

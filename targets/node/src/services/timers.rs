@@ -5,18 +5,19 @@ use std::collections::BTreeMap;
 
 use splitbrain_consensus::Time;
 
-/// How often the leader looks for what is due.
+/// How often the leader checks its timers.
 const CHECK_INTERVAL_US: u64 = 50_000;
-/// After how long what was due is proposed again, if it still is: the first proposal may have been lost.
+/// The delay before a command that is still due is proposed again, because the first proposal may have been
+/// lost.
 const RETRY_AFTER_US: u64 = 1_000_000;
 
 /// A command to execute once it has been requested for a given time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Timer {
-    /// The command. It names the moment from which on time counts, as by the version of the last renewal: so it is another one after the
-    /// next, and does nothing where it comes too late.
+    /// The command. It identifies the start of the timeout, such as the version of the last renewal. A
+    /// renewal therefore yields a different command, and makes this one a no-op.
     pub(crate) command: Vec<u8>,
-    /// For how long it must have been wanted, microseconds.
+    /// How long it must have been requested, in microseconds.
     pub(crate) after_us: u64,
 }
 
@@ -28,7 +29,7 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// When to look again.
+    /// The time of the next check.
     pub(crate) fn next_check(&self) -> Time {
         self.next_check
     }
@@ -38,8 +39,8 @@ impl Timers {
         self.due_at.clear();
     }
 
-    /// The commands that are due, of those that the service wants. A timer that is new begins now, never before what it is about has been
-    /// applied: so no lease ends too early by this clock.
+    /// Those of the `requested` commands that are due. A new timer starts now, after the command that caused
+    /// it was applied, so no lease expires early by this clock.
     pub(crate) fn due(&mut self, requested: Vec<Timer>, now: Time) -> Vec<Vec<u8>> {
         self.next_check = now.plus_micros(CHECK_INTERVAL_US);
         let mut running = std::mem::take(&mut self.due_at);

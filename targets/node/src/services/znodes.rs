@@ -111,14 +111,14 @@ async fn execute(handle: &NodeHandle, request: ClientRequest) -> Option<Response
     }
 }
 
-/// A connection with its session. Requests are served one after the other, in the order in which they came.
+/// A connection with its session. Requests are served sequentially, in arrival order.
 struct Session {
     id: u64,
     handle: NodeHandle,
     applied: watch::Receiver<Version>,
     renew_every: Duration,
     renewed: Instant,
-    /// Whether the session was still there.
+    /// The pending renewals. Each returns whether the session still existed.
     renewals: JoinSet<bool>,
     watches: Watches,
 }
@@ -215,7 +215,7 @@ impl Session {
         execute(&self.handle, ClientRequest::LocalQuery(query.encode())).await
     }
 
-    /// Leaves a watch where something was read. Whether there is a node can also be watched where there is none.
+    /// Sets a watch on the node that was read. An `exists` request can also watch a missing node.
     fn watch(&mut self, query: &Query, is_there: bool) {
         match query {
             Query::Exists(path) => self.watches.watch_data(path),

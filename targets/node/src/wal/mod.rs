@@ -1,7 +1,7 @@
 //! The write-ahead log: what a protocol persists, in one append-only segment file.
 //!
 //! - `format` is the bytes: each record has a marker, a length and a CRC-32 of its own.
-//! - [`Segment`] is the file: created and replaced under a temporary name, so that it is whole or absent.
+//! - [`Segment`] is the file: created and replaced under a temporary name, so that it is complete or absent.
 //! - [`Writer`] is the thread that appends: many batches, one `fdatasync`.
 //!
 //! A crash can damage only the unsynced end of the log, which recovery truncates. A bad record belongs to that torn

@@ -1,4 +1,4 @@
-//! The segment file: opened with recovery, appended to, replaced as a whole.
+//! The segment file: recovery, appends and atomic replacement.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use super::format::{self, Damage, HEADER_BYTES};
 /// Why the write-ahead log cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum WalError {
-    /// The operating system refused.
+    /// An I/O operation failed.
     #[error("cannot {doing} {path}: {source}")]
     Io {
         /// The operation that failed.
@@ -33,7 +33,7 @@ pub enum WalError {
         /// The offset in the file, in bytes.
         offset: usize,
     },
-    /// A record is sound but none of this protocol.
+    /// A record is intact, but does not belong to this protocol.
     #[error("the record at byte {offset} of {path} does not belong to this protocol: {reason}")]
     Foreign {
         /// The segment.
@@ -70,9 +70,9 @@ impl Segment {
     /// removes the leftovers of an interrupted replacement. Creates an empty log if there is none.
     ///
     /// # Errors
-    /// If something that was persisted is unreadable, or the system refuses.
+    /// If persisted data is unreadable, or an I/O operation fails.
     pub fn open<R: Serialize + DeserializeOwned>(dir: &Path) -> Result<(Self, Vec<R>), WalError> {
-        // The newest segment must be known by its name for good before older ones go.
+        // The name of the newest segment must be durable before older segments are removed.
         sync_dir(dir)?;
         let Some(number) = remove_leftovers(dir)? else {
             return Ok((Self::create::<R>(dir, 1, &[])?, Vec::new()));
@@ -122,10 +122,10 @@ impl Segment {
         append_all(&mut self.buffer, records);
     }
 
-    /// Writes what was appended, in one piece, and makes the disk confirm it if `sync`.
+    /// Writes the appended records at once, and syncs them if `sync` is set.
     ///
     /// # Errors
-    /// If the system refuses. How much was written is then unknown, and the node must not go on.
+    /// If an I/O operation fails. It is then unknown how much was written, so the node must stop.
     pub fn flush(&mut self, sync: bool) -> Result<(), WalError> {
         self.file
             .write_all(&self.buffer)
@@ -141,14 +141,14 @@ impl Segment {
     /// that were appended but not flushed belong to the old log, and are discarded.
     ///
     /// # Errors
-    /// If the system refuses.
+    /// If an I/O operation fails.
     pub fn replace<R: Serialize>(&mut self, records: &[R]) -> Result<(), WalError> {
         let next = Self::create(&self.dir, self.number + 1, records)?;
         let old = std::mem::replace(self, next).path;
         fs::remove_file(&old).map_err(WalError::io("remove", &old))
     }
 
-    /// Writes a segment under a temporary name, syncs it, and only then gives it its own.
+    /// Writes a segment under a temporary name, syncs it, and then renames it.
     fn create<R: Serialize>(dir: &Path, number: u64, records: &[R]) -> Result<Self, WalError> {
         let path = segment_path(dir, number);
         let temporary = path.with_extension("tmp");
@@ -194,8 +194,8 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), WalError> {
         .map_err(WalError::io("sync the directory", dir))
 }
 
-/// Removes temporary files and all segments but the newest, whose number it returns. The newest is the log: it
-/// got its name only when it was whole.
+/// Removes temporary files and all segments but the newest, whose number it returns. The newest is the log,
+/// because a segment is renamed only when it is complete.
 fn remove_leftovers(dir: &Path) -> Result<Option<u64>, WalError> {
     let (mut numbers, mut leftovers) = (Vec::new(), Vec::new());
     for entry in fs::read_dir(dir).map_err(WalError::io("read the directory", dir))? {

@@ -23,7 +23,7 @@ pub struct Batch<R> {
     pub sync: bool,
 }
 
-/// How far the log is.
+/// The progress of the log.
 #[derive(Debug, Clone)]
 pub enum Progress {
     /// Everything up to this position is persisted.
@@ -76,7 +76,8 @@ impl<R> Drop for Writer<R> {
     fn drop(&mut self) {
         self.batches = None;
         if let Some(thread) = self.thread.take() {
-            // A panic of the thread was printed by itself, and ends the node's main loop by the closed channel.
+            // A panic of the thread has already been printed, and its closed channel ends the node's main
+            // loop.
             let _ = thread.join();
         }
     }

@@ -13,7 +13,7 @@ use splitbrain_node::{ClockRate, NodeArgs, run_named};
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
-/// Starts a node of its own, which ends with all tests, and returns where it serves clients.
+/// Starts a single node, which runs until the tests end, and returns its client address.
 pub(crate) fn start(protocol: &str, options: &[(String, String)]) -> SocketAddr {
     static LAST: AtomicU8 = AtomicU8::new(1);
     let ip = [127, 83, 2, LAST.fetch_add(1, Ordering::Relaxed)];
@@ -176,7 +176,7 @@ fn unsupported_requests_are_rejected_by_name() {
 struct Session(TcpStream);
 
 impl Session {
-    /// Begins one, when the server serves.
+    /// Starts a session, once the server is serving.
     fn begin(addr: SocketAddr) -> Self {
         loop {
             let mut session = Self(connect(addr));

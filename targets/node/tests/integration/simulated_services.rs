@@ -15,7 +15,7 @@ trait Number {
     /// The number and its version.
     fn found(response: &[u8]) -> (u64, Self::Version);
     fn replace(version: Self::Version, number: u64) -> Vec<u8>;
-    /// Whether it was still of that version.
+    /// Whether the compare-and-set succeeded.
     fn is_replaced(response: &[u8]) -> bool;
 }
 
@@ -129,9 +129,9 @@ impl Number for Znodes {
 /// The response that a client is waiting for.
 #[derive(Clone, Copy)]
 enum Awaited {
-    /// A number, since so many additions were acknowledged.
+    /// The result of a read, which began after this many acknowledged additions.
     Read(u64),
-    /// Whether its addition was in time.
+    /// The result of its compare-and-set.
     Add,
 }
 
@@ -197,7 +197,7 @@ impl<S: Number, M: Copy> Clients<M> for Adders<S, M> {
     }
 }
 
-/// Plays some seeds. Returns what went wrong first.
+/// Runs several seeds, and returns the first failure.
 fn run_seeds<P: Simulated, S: Number + StateMachine + Clone>(
     mode: P::ReadMode,
     options: &P::Options,
@@ -220,7 +220,7 @@ fn run_seeds<P: Simulated, S: Number + StateMachine + Clone>(
         }
         completed = (completed.0 + clients.reads, completed.1 + clients.acknowledged);
     }
-    // Under some seeds hardly anybody is served before everything heals.
+    // With some seeds, almost no request is served until all faults are healed.
     let (reads, additions) = completed;
     assert!(reads > 400 && additions > 200, "tested little: {completed:?}");
     None

@@ -2,10 +2,10 @@
 //!
 //! This crate is internal to Splitbrain: its API can change in any release.
 //!
-//! [`Kv`] is the state machine: keys with all that they held, by revisions that count the transactions of all keys together;
-//! transactions that write if what they compare holds; leases that take their keys along when they end; and every change from any
-//! revision on, until it is compacted. [`Command`], [`Query`] and [`Response`] travel through a protocol as opaque
-//! bytes. [`gateway`] is the JSON that etcd's clients speak, as text.
+//! [`Kv`] is the state machine: a multi-version store with one revision counter for all keys, conditional
+//! transactions, leases whose keys are deleted when they expire, and the changes since any revision that is
+//! not compacted. A protocol carries [`Command`], [`Query`] and [`Response`] as opaque bytes. [`gateway`]
+//! parses and formats the JSON of etcd's clients.
 //!
 //! This crate does no I/O and reads no clock. A lease expires through a [`Command::End`] that a node with a clock
 //! proposes, and that has no effect if the lease was renewed meanwhile.

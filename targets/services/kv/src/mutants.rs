@@ -7,11 +7,11 @@ use splitbrain_consensus::{MutantDescription, describe_mutants};
 pub enum Mutant {
     /// A watch that finds several revisions leaves out the first.
     WatchSkipsRevision,
-    /// A key that was deleted, and put again with another lease, still goes with the first one.
+    /// A key that was deleted, and put again with another lease, stays attached to the first lease.
     LeaseKeepsKey,
-    /// A transaction compares what was there one revision ago.
+    /// A transaction evaluates its conditions at the previous revision.
     CompareOlder,
-    /// A put that changes nothing makes no revision.
+    /// A put of an unchanged value creates no revision.
     EqualPutWithoutRevision,
     /// A range with an end leaves out its last key.
     RangeMissesLast,

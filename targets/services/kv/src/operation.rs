@@ -15,14 +15,14 @@ pub(crate) type Bytes = Vec<u8>;
 pub enum Command {
     /// A put, a delete, or a transaction with one.
     Do(Op),
-    /// Grants a lease of so many seconds; with id 0 one is chosen.
+    /// Grants a lease. If the id is 0, the store chooses one.
     Grant {
         /// The id that the client wants.
         id: u64,
         /// Its time to live, seconds.
         ttl_s: u64,
     },
-    /// Lets a lease live for its whole time again.
+    /// Renews a lease for its full TTL.
     KeepAlive(u64),
     /// Ends a lease, and deletes its keys.
     Revoke(u64),
@@ -34,20 +34,20 @@ pub enum Command {
         /// When it had last been renewed, as far as that node knew.
         renewed: Version,
     },
-    /// Forgets what was overwritten or deleted up to this revision.
+    /// Discards the values that were overwritten or deleted up to this revision.
     Compact(u64),
 }
 
 /// A read-only request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
-    /// A range, or a transaction of nothing else.
+    /// A range, or a read-only transaction.
     Do(Op),
     /// The changes to keys of a range, from a revision on.
     Changes {
         /// The first key.
         key: Bytes,
-        /// The key behind the last, as in [`Range::end`].
+        /// The exclusive end of the range, as in [`Range::end`].
         end: Bytes,
         /// The first revision. With 0, only the current revision is returned, without changes.
         from: u64,
@@ -65,12 +65,12 @@ pub enum Op {
     Put(Put),
     /// Deletes keys.
     Delete(Delete),
-    /// Does one of two lists of operations, all at one revision.
+    /// Executes one of two lists of operations, at a single revision.
     Txn(Txn),
 }
 
 impl Op {
-    /// Whether it can change nothing.
+    /// Whether it is read-only.
     #[must_use]
     pub fn is_read(&self) -> bool {
         match self {
@@ -80,7 +80,7 @@ impl Op {
         }
     }
 
-    /// Whether all that it reads may be old.
+    /// Whether all of its reads may be stale.
     #[must_use]
     pub fn is_serializable(&self) -> bool {
         match self {
@@ -96,13 +96,13 @@ impl Op {
 pub struct Range {
     /// The first key.
     pub key: Bytes,
-    /// The key behind the last. Empty: `key` alone; a single zero byte: all from `key` on.
+    /// The exclusive end of the range. Empty: `key` alone; a single zero byte: all from `key` on.
     pub end: Bytes,
     /// How many to return at most; 0 for all.
     pub limit: u64,
     /// The revision to read at; 0 for the present one.
     pub revision: u64,
-    /// By what they are sorted, and whether the greatest is first.
+    /// The sort key, and whether the order is descending.
     pub order: (Order, bool),
     /// Whether the result may be stale.
     pub serializable: bool,
@@ -112,7 +112,7 @@ pub struct Range {
     pub count_only: bool,
 }
 
-/// By what keys are sorted.
+/// The sort key of a range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
     /// The key itself.
@@ -135,9 +135,9 @@ pub struct Put {
     pub key: Bytes,
     /// The new value.
     pub value: Bytes,
-    /// The lease that the key goes with; 0 for none.
+    /// The lease to attach the key to, or 0 for none.
     pub lease: u64,
-    /// Whether to return what it held before.
+    /// Whether to return the previous value.
     pub prev_kv: bool,
 }
 
@@ -146,13 +146,13 @@ pub struct Put {
 pub struct Delete {
     /// The first key.
     pub key: Bytes,
-    /// The key behind the last, as in [`Range::end`].
+    /// The exclusive end of the range, as in [`Range::end`].
     pub end: Bytes,
-    /// Whether to return what they held.
+    /// Whether to return the previous values.
     pub prev_kv: bool,
 }
 
-/// Does `success` if all of `compare` holds, else `failure`.
+/// Executes `success` if all conditions in `compare` hold, and `failure` otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
     /// The conditions.
@@ -168,7 +168,7 @@ pub struct Txn {
 pub struct Compare {
     /// The first key.
     pub key: Bytes,
-    /// The key behind the last, as in [`Range::end`].
+    /// The exclusive end of the range, as in [`Range::end`].
     pub end: Bytes,
     /// The field to compare.
     pub field: Field,
@@ -235,14 +235,14 @@ pub enum Output {
     Put(Option<(Bytes, KeyValue)>),
     /// The result of a delete.
     Delete {
-        /// How many keys are gone.
+        /// The number of deleted keys.
         deleted: u64,
         /// Their previous values, if they were requested.
         previous: Vec<(Bytes, KeyValue)>,
     },
     /// The result of a transaction.
     Txn {
-        /// Whether all that it compares held.
+        /// Whether all conditions held.
         succeeded: bool,
         /// The result of each operation.
         output: Vec<Output>,
@@ -267,10 +267,10 @@ pub enum Output {
     Changes {
         /// The changes.
         changes: Vec<(u64, Change)>,
-        /// The revision from which on nothing was looked at.
+        /// The first revision that was not examined.
         next: u64,
     },
-    /// Nothing more than that it is done.
+    /// The operation succeeded, and has no result.
     Done,
 }
 
@@ -279,11 +279,11 @@ pub enum Output {
 pub struct Found {
     /// The keys and their values, in the requested order.
     pub kvs: Vec<(Bytes, KeyValue)>,
-    /// How many there are, whatever the limit.
+    /// The number of matching keys, regardless of the limit.
     pub count: u64,
 }
 
-/// Why nothing was done.
+/// Why a request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Refused {
     /// The revision was compacted.
@@ -291,7 +291,7 @@ pub enum Refused {
     Compacted {
         /// The requested revision.
         asked: u64,
-        /// The oldest that is left.
+        /// The oldest remaining revision.
         oldest: u64,
     },
     /// There is no such revision yet.
@@ -299,10 +299,10 @@ pub enum Refused {
     Future {
         /// The requested revision.
         asked: u64,
-        /// The present one.
+        /// The current revision.
         present: u64,
     },
-    /// There is no such lease, or no more.
+    /// The lease does not exist, or has expired.
     #[error("there is no lease {0}: it ended, or was never granted")]
     NoLease(u64),
     /// There is such a lease already.
@@ -323,13 +323,13 @@ pub enum Refused {
 macro_rules! travels {
     ($($what:ty),*) => {$(
         impl $what {
-            /// As bytes.
+            /// Encodes the value.
             #[must_use]
             pub fn encode(&self) -> Vec<u8> {
                 postcard::to_stdvec(self).expect("plain data always encodes into a vector")
             }
 
-            /// From bytes; `None` where they are something else.
+            /// Decodes a value, or returns `None` if the bytes are invalid.
             #[must_use]
             pub fn decode(bytes: &[u8]) -> Option<Self> {
                 postcard::from_bytes(bytes).ok()

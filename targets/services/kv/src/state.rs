@@ -1,4 +1,4 @@
-//! The state machine: the store, and the leases that keys go with.
+//! The state machine: the store and its leases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub struct Kv {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Lease {
     ttl_s: u64,
-    /// The version of the command that last let it live for its whole time.
+    /// The version of the command that granted or last renewed it.
     renewed: Version,
     keys: BTreeSet<Bytes>,
 }
@@ -41,7 +41,7 @@ impl Kv {
         }
     }
 
-    /// The leases: the id of each, when it was last renewed, and for how many seconds.
+    /// The id of each lease, the version of its last renewal, and its TTL in seconds.
     pub fn leases(&self) -> impl Iterator<Item = (u64, Version, u64)> {
         let leases = self.leases.iter();
         leases.map(|(id, lease)| (*id, lease.renewed, lease.ttl_s))

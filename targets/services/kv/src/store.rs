@@ -1,4 +1,4 @@
-//! Every key with all that it held, by revisions that count the transactions of all keys together.
+//! A multi-version store, with one revision counter for all keys.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -18,7 +18,7 @@ pub struct KeyValue {
     pub mod_revision: u64,
     /// How often it was put since it was created.
     pub version: u64,
-    /// The lease that it goes with; 0 for none.
+    /// The lease that it is attached to, or 0 for none.
     pub lease: u64,
 }
 
@@ -34,7 +34,7 @@ pub struct Change {
 /// The revision of a change, and which of its transaction's changes it is.
 type Place = (u64, u32);
 
-/// All changes that are kept, and where those of each key are.
+/// All retained changes, with an index by key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Store {
     revision: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Store {
 }
 
 impl Default for Store {
-    /// An empty store is of revision 1, as etcd's.
+    /// An empty store is at revision 1, as in etcd.
     fn default() -> Self {
         Self {
             revision: 1,
@@ -57,7 +57,7 @@ impl Default for Store {
 
 type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
-/// The bounds of the keys from `key` up to `end`, as etcd has them: see [`Range::end`]. `None` where there are none between.
+/// The bounds of a key range, as [`Range::end`] defines them, or `None` if it is empty.
 fn bounds<'a>(key: &'a [u8], end: &'a [u8]) -> Option<Bounds<'a>> {
     match end {
         [] => Some((Bound::Included(key), Bound::Included(key))),
@@ -67,7 +67,7 @@ fn bounds<'a>(key: &'a [u8], end: &'a [u8]) -> Option<Bounds<'a>> {
     }
 }
 
-/// Whether a key is one of those.
+/// Whether a key is within a range.
 pub(crate) fn is_within(of: &[u8], key: &[u8], end: &[u8]) -> bool {
     match end {
         [] => of == key,
@@ -87,7 +87,7 @@ impl Store {
         self.changes[places[..until].last()?].now.as_ref()
     }
 
-    /// The keys of a range that were there at a revision, ascending.
+    /// The keys of a range that existed at a revision, in ascending order.
     pub(crate) fn keys<'a>(
         &'a self,
         key: &'a [u8],
@@ -120,7 +120,7 @@ impl Store {
         }
     }
 
-    /// Reads keys. Within a transaction that writes, what it has written so far is there.
+    /// Reads keys. A transaction sees its own earlier writes.
     pub(crate) fn range(&self, range: &Range) -> Result<Found, Refused> {
         self.check(range.revision)?;
         let revision = match range.revision {
@@ -158,7 +158,8 @@ impl Store {
         Ok(Found { kvs, count })
     }
 
-    /// Changes of a range from a revision on, up to some `max`, but each revision whole; and the first revision that was not looked at.
+    /// Returns about `max` changes of a range at most, starting at a revision and never splitting one, and
+    /// the first revision that was not examined.
     pub(crate) fn changes(
         &self,
         (key, end): (&[u8], &[u8]),
@@ -183,7 +184,7 @@ impl Store {
         Ok((found, from.max(self.revision + 1)))
     }
 
-    /// Forgets what was overwritten or deleted up to a revision.
+    /// Discards the values that were overwritten or deleted up to a revision.
     pub(crate) fn compact(&mut self, until: u64) -> Result<(), Refused> {
         self.check(until)?;
         if until <= self.compacted {
@@ -229,7 +230,7 @@ impl Writing<'_> {
         self.store.changes.insert(place, Change { key, now });
     }
 
-    /// Stores a value. Returns what the key held.
+    /// Stores a value, and returns the previous one.
     pub(crate) fn put(&mut self, key: Bytes, value: Bytes, lease: u64) -> Option<KeyValue> {
         let mod_revision = self.store.revision + 1;
         let before = self.store.get(&key).cloned();
@@ -248,7 +249,7 @@ impl Writing<'_> {
         before
     }
 
-    /// Deletes the keys of a range that are there. Returns them.
+    /// Deletes the existing keys of a range, and returns them.
     pub(crate) fn delete(&mut self, key: &[u8], end: &[u8]) -> Vec<(Bytes, KeyValue)> {
         let gone = self.store.keys(key, end, u64::MAX);
         let gone: Vec<_> = gone.map(|(key, held)| (key.clone(), held.clone())).collect();
@@ -258,7 +259,7 @@ impl Writing<'_> {
         gone
     }
 
-    /// Ends the transaction: if it changed anything, there is another revision.
+    /// Commits the transaction. The revision advances only if it changed something.
     pub(crate) fn end(self) {
         self.store.revision += u64::from(self.parts > 0);
     }

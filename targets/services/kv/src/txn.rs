@@ -1,5 +1,5 @@
-//! Transactions: which operations are done is decided before the first of them, by what held until then, also within transactions that
-//! are a part of this one; so has etcd it.
+//! Transactions. As in etcd, all conditions, including those of nested transactions, are evaluated before the
+//! first operation is executed.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub(crate) enum Decided<'a> {
 }
 
 impl<'a> Decided<'a> {
-    /// Decides by what the keys held at a revision; 0 is the present one.
+    /// Evaluates the conditions at a revision, where 0 is the current one.
     pub(crate) fn by(store: &Store, op: &'a Op, revision: u64) -> Self {
         match op {
             Op::Range(range) => Self::Range(range),
@@ -86,7 +86,7 @@ impl<'a> Decided<'a> {
     }
 }
 
-/// Whether a condition holds for every key of its range. Of a single key that is not there all numbers are 0.
+/// Whether a condition holds for every key of its range. For a single missing key, all numbers are 0.
 fn holds(store: &Store, compare: &Compare, revision: u64) -> bool {
     let Compare {
         key,
@@ -127,7 +127,7 @@ impl<'a> Touched<'a> {
         self.deletes.iter().any(|(from, end)| is_within(key, from, end))
     }
 
-    /// Adds what happens beside it, if no key is changed by both.
+    /// Adds the keys of other operations, unless both change the same key.
     fn add(&mut self, other: Self) -> Result<(), Refused> {
         let twice = other
             .puts
@@ -154,7 +154,7 @@ impl<'a> Touched<'a> {
             Op::Delete(delete) => touched.deletes.push((&delete.key, &delete.end)),
             Op::Txn(Txn { success, failure, .. }) => {
                 touched = Self::by_all(success)?;
-                // Only one of the two is done.
+                // Only one branch is executed.
                 let instead = Self::by_all(failure)?;
                 touched.puts.extend(instead.puts);
                 touched.deletes.extend(instead.deletes);
@@ -177,7 +177,7 @@ pub(crate) fn check_keys(op: &Op) -> Result<(), Refused> {
     Touched::by(op).map(drop)
 }
 
-/// The keys that a lease takes along, as one delete each.
+/// One delete for each key of a lease.
 pub(crate) fn deletes(keys: impl IntoIterator<Item = Bytes>) -> Op {
     let delete = |key| {
         Op::Delete(Delete {

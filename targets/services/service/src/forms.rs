@@ -12,8 +12,8 @@
 //! | `log` | `send` a `msg` to a `key`; `poll` from `offsets` |
 //! | `queue` | `enqueue` a `value`; `dequeue` |
 //! | `bank` | `transfer` an `amount` `from` one account `to` another; `read` the `accounts` |
-//! | `lock` | `acquire` the lock `key` for `lease_ms`, which answers a `token`; `release` the `token` |
-//! | `watch` | `put` a `value` under a `key`, which answers a `revision`; `watch` all changes `from` a revision on |
+//! | `lock` | `acquire` the lock `key` for `lease_ms`, which returns a `token`; `release` the `token` |
+//! | `watch` | `put` a `value` under a `key`, which returns a `revision`; `watch` all changes `from` a revision on |
 //!
 //! Several workloads have an identical `read`. The field `workload`, which Maelstrom does not have, distinguishes them.
 
@@ -38,15 +38,15 @@ pub enum Form {
     Just(Map<String, Value>),
     /// A field in a response of this type.
     Field(&'static str, &'static str),
-    /// The same, where nothing is an empty list.
+    /// The same, with an empty list as the default.
     List(&'static str, &'static str),
-    /// The same, where nothing is 0.
+    /// The same, with 0 as the default.
     Number(&'static str, &'static str),
     /// The micro-operations of a transaction, given as they were requested.
     Txn(Vec<Value>),
-    /// As messages of these logs from these offsets on.
+    /// The messages of these logs, starting at these offsets.
     Messages(Vec<(String, u64)>),
-    /// As what these accounts hold.
+    /// The balances of these accounts.
     Accounts(Vec<String>),
 }
 

@@ -35,7 +35,7 @@ impl Leases {
         }
     }
 
-    /// For how long this node knows that the token holds the lock.
+    /// How long ago this node first saw the token hold the lock.
     fn age_us(&mut self, lock: &Object, token: i64, now: Time) -> u64 {
         match self.seen.get(lock) {
             Some((held, since)) if *held == token => now.0.saturating_sub(since.0),

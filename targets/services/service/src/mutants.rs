@@ -10,9 +10,9 @@ use crate::objects::{Content, Kind, Object, Objects, Refused, Step};
 /// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// Two elements of a set with the same hash are taken for one.
+    /// A set treats two elements with the same hash as equal.
     SetByHash,
-    /// An addition to a counter that equals the one before is taken for its repetition.
+    /// A counter drops an addition that equals the previous one, as if it were a duplicate.
     CounterDropsEqual,
     /// A send returns the offset after its message.
     OffsetAfterMessage,
@@ -22,7 +22,7 @@ pub enum Mutant {
     TxnMissesLast,
     /// A register keeps the greatest value, not the last.
     GreatestWriteWins,
-    /// The receiver of a transfer gets his money with the next command.
+    /// The receiver of a transfer is credited only by the next command.
     TransferInHalves,
     /// A lock's tokens restart whenever it was free.
     TokensRestart,
@@ -104,7 +104,7 @@ pub const MUTANTS: &[MutantDescription<Mutant>] = &[
     },
 ];
 
-/// How many hashes, and how many ids there are.
+/// The number of distinct hashes, and of distinct ids.
 const TEN_BITS: i64 = 1 << 10;
 
 impl Mutant {
@@ -243,7 +243,7 @@ fn has_hash_of(objects: &Objects, set: &Object, element: i64) -> bool {
     }
 }
 
-/// An object for what the bug has to remember, so that all replicas have the same.
+/// An object that holds the mutant's own state, so that it is replicated.
 fn beside(object: &Object, what: &str) -> Object {
     Object {
         kind: object.kind,

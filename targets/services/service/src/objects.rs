@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splitbrain_consensus::Version;
 
-/// How many elements one step reads of a list that is read from some place on.
+/// The maximum number of elements that a read from an offset returns.
 const READ_FROM_MAX: usize = 100;
 
-/// An object by its name: what kind it is, and its key.
+/// The name of an object: its type and its key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Object {
-    /// Objects of different kinds have nothing to do with each other, also where they share a key.
+    /// Objects of different types are independent, even if they share a key.
     pub kind: Kind,
     /// Its key.
     pub key: String,
@@ -23,7 +23,7 @@ pub struct Object {
 pub enum Kind {
     /// A register or a list, as transactions use it.
     Key,
-    /// A set that only grows.
+    /// A grow-only set.
     Set,
     /// A counter.
     Counter,
@@ -46,7 +46,7 @@ pub enum Kind {
 pub enum Step {
     /// Read the object.
     Read(Object),
-    /// The elements of a list from this place on, not all of them if there are many.
+    /// Read a limited number of elements of a list, starting at this offset.
     ReadFrom(Object, u64),
     /// Store an integer.
     Write(Object, i64),
@@ -67,7 +67,7 @@ pub enum Step {
         /// [`Leases`](crate::Leases).
         ended: Option<i64>,
     },
-    /// Give back a lock that this token holds.
+    /// Release a lock that this token holds.
     Release(Object, i64),
     /// Store an integer under a watched key. Returns the version of the change.
     Put(Object, i64, i64),
@@ -111,7 +111,7 @@ pub enum Content {
     List(Vec<i64>),
     /// Changes, by their versions.
     Changes(Vec<Change>),
-    /// That the lock is held, by this token, and for how many milliseconds at least.
+    /// The token that holds a lock, and its lease in milliseconds.
     Held(i64, u64),
 }
 
@@ -129,11 +129,11 @@ impl FromIterator<(Object, Content)> for Objects {
 /// Why a transaction had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refused {
-    /// An object is not what the step takes it for, such as a list that is to be added to.
+    /// An object has the wrong type for the step, such as a list for an addition.
     TypeMismatch,
     /// The lock is held by this token.
     Held(i64),
-    /// The token does not hold the lock, or no more.
+    /// The token does not hold the lock, or has lost it.
     NotHeld,
 }
 
@@ -148,7 +148,7 @@ impl Objects {
     /// Executes the steps atomically and in order, at this version.
     ///
     /// # Errors
-    /// Why none.
+    /// If a step is rejected. No step then has an effect.
     pub fn execute(&mut self, version: Version, steps: &[Step]) -> Result<Vec<Content>, Refused> {
         let mut undo = Vec::new();
         let results: Result<_, _> = steps
@@ -164,7 +164,7 @@ impl Objects {
     /// Executes read-only steps.
     ///
     /// # Errors
-    /// If an object is not what a step takes it for, or a step would change something.
+    /// If an object has the wrong type for a step, or a step is not read-only.
     pub fn answer(&self, steps: &[Step]) -> Result<Vec<Content>, Refused> {
         steps.iter().map(|step| self.read(step)).collect()
     }
@@ -307,7 +307,7 @@ impl Objects {
         }
     }
 
-    /// No list is empty: so there is always one way to hold nothing.
+    /// Removes an empty list, so that an empty object has only one representation.
     fn drop_if_empty(&mut self, object: &Object) {
         let is_empty = match self.0.get(object) {
             Some(Content::List(list)) => list.is_empty(),

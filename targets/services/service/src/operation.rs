@@ -11,40 +11,40 @@ use crate::objects::{Content, Refused, Step};
 pub enum Command {
     /// Store `value`.
     Write {
-        /// Which register.
+        /// The register's key.
         key: u64,
         /// The value to store.
         value: i64,
     },
     /// Store `to` if the register holds `from`.
     Cas {
-        /// Which register.
+        /// The register's key.
         key: u64,
         /// The value expected.
         from: i64,
         /// The value to store.
         to: i64,
     },
-    /// Steps on objects, all or none of them.
+    /// Steps on objects, which are executed atomically.
     Steps(Vec<Step>),
 }
 
-/// A question, which changes nothing.
+/// A read-only request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
     /// Read a register.
     Read {
-        /// Which register.
+        /// The register's key.
         key: u64,
     },
-    /// Steps on objects that only read.
+    /// Read-only steps on objects.
     Steps(Vec<Step>),
 }
 
 /// A replica's response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
-    /// The register as it is: `None` at version 0 where it was never written.
+    /// The state of a register: `None` at version 0 if it was never written.
     Value {
         /// Its value.
         value: Option<i64>,

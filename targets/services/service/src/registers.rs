@@ -1,4 +1,4 @@
-//! The state machine: registers whose every value knows the version of its write, and the objects of other workloads.
+//! The state machine: versioned registers, and the objects of other workloads.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub struct Registers {
     /// Local to the node, and not replicated.
     #[serde(skip)]
     mutant: Option<Mutant>,
-    /// Whether writes of different keys may come in any order; no part of what is replicated either.
+    /// Whether writes of different keys may be reordered. This is not replicated either.
     #[serde(skip)]
     overtaken: bool,
 }
@@ -33,7 +33,7 @@ struct Cell {
 }
 
 impl Registers {
-    /// Registers of which none was written.
+    /// An empty state.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -55,7 +55,7 @@ impl Registers {
         Self { overtaken, ..self }
     }
 
-    /// The token that holds the lock, if it is held, and for how many milliseconds at least.
+    /// The token that holds the lock, if any, and its lease in milliseconds.
     #[must_use]
     pub fn holder(&self, lock: &Object) -> Option<(i64, u64)> {
         match self.objects.get(lock) {

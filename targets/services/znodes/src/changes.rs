@@ -12,7 +12,7 @@ const KEPT_MAX: usize = 10_000;
 /// A change of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// Which.
+    /// The node's path.
     pub path: String,
     /// The type of change.
     pub what: What,
@@ -21,7 +21,7 @@ pub struct Change {
 /// The type of a change to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum What {
-    /// It was made.
+    /// It was created.
     Created,
     /// It was deleted.
     Deleted,
@@ -32,7 +32,7 @@ pub enum What {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
     kept: VecDeque<(Version, Change)>,
-    /// The version of the last one that is not kept any more.
+    /// The version of the last discarded change.
     forgotten: Version,
 }
 
@@ -47,7 +47,7 @@ impl Changes {
         }
     }
 
-    /// Forgets those of a version that is not to be.
+    /// Discards the changes of a version that is rolled back.
     pub(crate) fn undo(&mut self, version: Version) {
         while self.kept.back().is_some_and(|(last, _)| *last == version) {
             self.kept.pop_back();

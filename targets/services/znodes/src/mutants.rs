@@ -5,17 +5,17 @@ use splitbrain_consensus::{MutantDescription, describe_mutants};
 /// A mutant: a deliberately injected bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Mutant {
-    /// The number of a sequential node is how many children there are, not how many there were.
+    /// A sequential node is numbered by the current number of children, instead of the number ever created.
     SequenceNumberTwice,
     /// If a step of a multi fails, the earlier steps are not rolled back.
     MultiInParts,
-    /// Data is replaced also by who has read the version before.
+    /// A set also succeeds if it expects the previous version.
     SetTakesOlderVersion,
-    /// A session that ends takes along the ephemeral nodes of the newest one.
+    /// Ending a session also deletes the ephemeral nodes of the newest session.
     SessionEndTakesNewest,
     /// The last child of a node is not listed.
     ChildrenMissLast,
-    /// Data that is replaced by the same keeps its zxid.
+    /// A set of unchanged data keeps the node's zxid.
     EqualSetKeepsZxid,
 }
 

@@ -29,13 +29,13 @@ pub enum Command {
         /// The version of the session's last activity, as far as that node knew.
         heard: Version,
     },
-    /// Steps of a session: all happen, or none.
+    /// Steps of a session, which are executed atomically.
     Do {
-        /// Whose.
+        /// The session.
         session: u64,
         /// The time at the node that received them, in milliseconds since 1970.
         at_ms: u64,
-        /// In their order.
+        /// The steps, in order.
         steps: Vec<Step>,
     },
 }
@@ -43,43 +43,43 @@ pub enum Command {
 /// One step at a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step {
-    /// Makes a node.
+    /// Creates a node.
     Create(Create),
     /// Deletes a node without children.
     Delete {
-        /// Which.
+        /// The node's path.
         path: String,
         /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
     /// Replaces a node's data.
     Set {
-        /// Which.
+        /// The node's path.
         path: String,
         /// The new data.
         data: Vec<u8>,
         /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
-    /// Changes nothing, and fails where the node is not of this version.
+    /// Fails unless the node has this version. It changes nothing.
     Check {
-        /// Which.
+        /// The node's path.
         path: String,
         /// The expected version of its data, or [`ANY_VERSION`].
         version: i32,
     },
 }
 
-/// A node to make.
+/// A node to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Create {
-    /// Its path; of a sequential one, without its number.
+    /// Its path, without the sequence number.
     pub path: String,
     /// Its data.
     pub data: Vec<u8>,
-    /// Whether it goes when the session ends.
+    /// Whether it is deleted when the session ends.
     pub is_ephemeral: bool,
-    /// Whether a number is put behind its path that no other child of the same node gets.
+    /// Whether its path gets a sequence number that is unique among its siblings.
     pub is_sequential: bool,
 }
 
@@ -88,11 +88,11 @@ pub struct Create {
 pub enum Query {
     /// A node's metadata.
     Exists(String),
-    /// Its data, and the same.
+    /// A node's data and metadata.
     Data(String),
-    /// The names of its children, and the same.
+    /// The names of a node's children, and its metadata.
     Children(String),
-    /// Several at one moment.
+    /// Several queries of the same state.
     All(Vec<Query>),
     /// The changes after a version.
     Changes(Version),
@@ -112,11 +112,11 @@ pub struct Response {
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Output {
-    /// Nothing more than that it is done.
+    /// The operation succeeded, and has no result.
     Done,
     /// The session that was started or resumed.
     Session(u64),
-    /// A node was made at this path.
+    /// A node was created at this path.
     Created(String, Stat),
     /// A node's metadata.
     Stat(Stat),
@@ -131,25 +131,25 @@ pub enum Output {
     Changes(Vec<(Version, Change)>),
 }
 
-/// Why nothing was done, by the numbers in `KeeperException.Code`.
+/// Why a request failed, numbered as in `KeeperException.Code`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[repr(i32)]
 pub enum Error {
-    /// A step before the one to blame.
+    /// The step precedes the one that failed.
     None = 0,
-    /// A step behind the one to blame.
+    /// The step follows the one that failed.
     NotTried = -2,
     /// The request cannot be decoded.
     Malformed = -5,
-    /// It is not done here.
+    /// The request is not supported.
     Unimplemented = -6,
-    /// There can be no such node.
+    /// The path or another argument is invalid.
     BadArguments = -8,
     /// There is no such node.
     NoNode = -101,
-    /// Its data is of another version.
+    /// The node does not have the expected version.
     BadVersion = -103,
-    /// An ephemeral node has no children.
+    /// An ephemeral node cannot have children.
     NoChildrenForEphemerals = -108,
     /// There is such a node already.
     NodeExists = -110,
@@ -157,7 +157,7 @@ pub enum Error {
     NotEmpty = -111,
     /// The session has ended.
     SessionExpired = -112,
-    /// Only nodes that are open to all are made here.
+    /// Only the open ACL is supported.
     InvalidAcl = -114,
 }
 
@@ -165,13 +165,13 @@ pub enum Error {
 macro_rules! travels {
     ($($what:ty),*) => {$(
         impl $what {
-            /// As bytes.
+            /// Encodes the value.
             #[must_use]
             pub fn encode(&self) -> Vec<u8> {
                 postcard::to_stdvec(self).expect("plain data always encodes into a vector")
             }
 
-            /// From bytes; `None` where they are something else.
+            /// Decodes a value, or returns `None` if the bytes are invalid.
             #[must_use]
             pub fn decode(bytes: &[u8]) -> Option<Self> {
                 postcard::from_bytes(bytes).ok()

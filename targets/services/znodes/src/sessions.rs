@@ -8,7 +8,7 @@ use splitbrain_consensus::Version;
 /// A client's session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Session {
-    /// After how long it ends, milliseconds.
+    /// Its timeout, in milliseconds.
     pub(crate) timeout_ms: u32,
     /// The version of the last command that recorded activity of the session.
     pub(crate) heard: Version,
@@ -16,5 +16,5 @@ pub(crate) struct Session {
     pub(crate) nodes: BTreeSet<String>,
 }
 
-/// All that are there, by their ids, which grow.
+/// The live sessions by id. Ids are increasing.
 pub(crate) type Sessions = BTreeMap<u64, Session>;

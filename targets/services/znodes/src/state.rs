@@ -27,11 +27,11 @@ pub struct Znodes {
 /// The effects of a command so far, for rollback if a later step fails.
 #[derive(Default)]
 struct Done {
-    /// Whether what was there before is kept. A single step does nothing where it fails.
+    /// Whether the previous state is saved. A single step needs no rollback, because it fails without effect.
     is_kept: bool,
     /// The state of each changed node before the first step.
     before: BTreeMap<String, Option<Node>>,
-    /// Ephemeral nodes that came (`true`) or went, with their sessions.
+    /// The ephemeral nodes that were created (`true`) or deleted, with their sessions.
     ephemeral: Vec<(u64, String, bool)>,
 }
 
@@ -222,14 +222,14 @@ impl Znodes {
         Ok(Output::Created(path, stat))
     }
 
-    /// Keeps a node and the one above it as they are, where a later step may fail.
+    /// Saves a node and its parent for rollback, if a later step may fail.
     fn keep(&self, path: &str, done: &mut Done) {
         if !done.is_kept {
             return;
         }
         let above = split(path).map(|(above, _)| above);
         for path in above.into_iter().chain([path]) {
-            // A copy has the names of all children: one for each step would take too much of a large tree.
+            // A copy includes the names of all children, so one per step would be too slow in a large tree.
             if !done.before.contains_key(path) {
                 let node = self.tree.get(path).ok().cloned();
                 done.before.insert(path.to_owned(), node);

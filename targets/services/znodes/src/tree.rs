@@ -10,21 +10,21 @@ use crate::operation::{ANY_VERSION, Create, Error};
 /// A node's metadata, with ZooKeeper's field names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stat {
-    /// The version that made the node.
+    /// The version that created the node.
     pub czxid: Version,
-    /// The version that its data is of.
+    /// The version that last changed its data.
     pub mzxid: Version,
-    /// The last version at which a child came or went.
+    /// The last version at which a child was created or deleted.
     pub pzxid: Version,
-    /// When the node was made, milliseconds since 1970.
+    /// When the node was created, in milliseconds since 1970.
     pub ctime_ms: u64,
     /// When its data was replaced, milliseconds since 1970.
     pub mtime_ms: u64,
     /// How often its data was replaced.
     pub version: i32,
-    /// How often a child came or went.
+    /// The number of creations and deletions of children.
     pub cversion: i32,
-    /// The session that it goes with; 0 for none.
+    /// The session that owns it if it is ephemeral, or else 0.
     pub owner: u64,
     /// The length of its data, bytes.
     pub data_length: i32,
@@ -37,7 +37,7 @@ pub struct Stat {
 pub(crate) struct Node {
     pub(crate) data: Vec<u8>,
     pub(crate) children: BTreeSet<String>,
-    /// How many children were ever made. The next sequential one gets that as its number.
+    /// The number of children ever created, which is the next sequence number.
     made: i32,
     /// Its [`Stat`], except for what is derived from the other fields.
     stat: Stat,
@@ -47,7 +47,7 @@ impl Node {
     pub(crate) fn stat(&self) -> Stat {
         let children = self.children.len() as i32;
         Stat {
-            // Each child came once, and those that are not there have gone.
+            // Each child was created once, and each missing one was also deleted once.
             cversion: self.made.wrapping_mul(2).wrapping_sub(children),
             data_length: self.data.len() as i32,
             children,
@@ -80,13 +80,13 @@ impl Default for Tree {
     }
 }
 
-/// The path of the node above, and the name below it.
+/// Splits a path into the parent's path and the node's name.
 pub(crate) fn split(path: &str) -> Option<(&str, &str)> {
     let (above, name) = path.rsplit_once('/')?;
     Some((if above.is_empty() { "/" } else { above }, name))
 }
 
-/// Whether there can be a node at this path; of a sequential one, with its number.
+/// Whether the path is valid, including the sequence number of a sequential node.
 pub(crate) fn can_be(create: &Create) -> bool {
     let number = if create.is_sequential { "0" } else { "" };
     let path = format!("{}{number}", create.path);
@@ -100,7 +100,7 @@ impl Tree {
         self.0.get(path).ok_or(Error::NoNode)
     }
 
-    /// Puts back what was there.
+    /// Restores the previous state of a node.
     pub(crate) fn restore(&mut self, path: String, node: Option<Node>) {
         match node {
             Some(node) => drop(self.0.insert(path, node)),
@@ -113,7 +113,8 @@ impl Tree {
         self.get(above).map(|node| node.made)
     }
 
-    /// Makes a node that [can be](can_be), of an `owner` if it is ephemeral, with this number if it is sequential. Returns its path.
+    /// Creates a node with a [valid](can_be) path, with an `owner` if it is ephemeral and with this number if
+    /// it is sequential. Returns its path.
     pub(crate) fn create(
         &mut self,
         stamp: Stamp,

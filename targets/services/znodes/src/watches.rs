@@ -11,20 +11,20 @@ use crate::tree::split;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum Event {
-    /// The node was made.
+    /// The node was created.
     Created = 1,
     /// The node was deleted.
     Deleted = 2,
     /// The node's data was replaced.
     DataChanged = 3,
-    /// A child of the node came or went.
+    /// A child of the node was created or deleted.
     ChildrenChanged = 4,
 }
 
 /// The nodes that a client watches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Watches {
-    /// Up to where changes were looked at.
+    /// The version up to which changes have been processed.
     seen: Version,
     data: BTreeSet<String>,
     children: BTreeSet<String>,
@@ -37,18 +37,18 @@ impl Watches {
         self.data.is_empty() && self.children.is_empty()
     }
 
-    /// Up to where changes were looked at.
+    /// The version up to which changes have been processed.
     #[must_use]
     pub fn seen(&self) -> Version {
         self.seen
     }
 
-    /// Watches a node, or whether there is one, from what was seen on.
+    /// Watches a node's data or existence, for changes after the last processed version.
     pub fn watch_data(&mut self, path: &str) {
         self.data.insert(path.to_owned());
     }
 
-    /// Watches the children of a node, from what was seen on.
+    /// Watches a node's children, for changes after the last processed version.
     pub fn watch_children(&mut self, path: &str) {
         self.children.insert(path.to_owned());
     }

@@ -52,7 +52,7 @@ mod tests {
     use crate::{NodeAddrs, Raft, System as _};
 
     #[test]
-    fn a_node_command_says_all_that_the_node_needs() {
+    fn a_node_command_has_all_required_arguments() {
         let ip = |last| IpAddr::from([10, 77, 0, last]);
         let nodes = [NodeAddrs::at(NodeId(1), ip(1)), NodeAddrs::at(NodeId(2), ip(2))];
         let command = Raft.node_command(&NodeSpec {

@@ -165,14 +165,14 @@ mod tests {
     }
 
     #[test]
-    fn quorums_that_do_not_meet_are_allowed_and_told() {
+    fn disjoint_quorums_are_allowed_and_reported() {
         let notes = |pairs| QUORUM.check_cluster(3, &options(pairs));
         assert_eq!(notes(&[]), Ok(Vec::new()));
         assert_eq!(WARO.check_cluster(3, &options(&[])), Ok(Vec::new()));
-        let told = notes(&[("r", "1"), ("w", "2")]).unwrap();
+        let reported = notes(&[("r", "1"), ("w", "2")]).unwrap();
         assert!(
-            told[0].starts_with("r=1 plus w=2 is not greater than n=3"),
-            "{told:?}"
+            reported[0].starts_with("r=1 plus w=2 is not greater than n=3"),
+            "{reported:?}"
         );
         assert!(notes(&[("r", "4")]).unwrap_err().contains("choose a smaller r"));
     }

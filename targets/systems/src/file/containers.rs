@@ -177,8 +177,8 @@ impl NodePlan {
 pub(super) fn resolve_dependencies(nodes: &mut [NodePlan]) -> Result<(), SettingError> {
     let invalid = |message: String| SettingError::at(&["container"], message);
     for index in 0..nodes.len() {
-        let wanted = nodes[index].container.as_ref().map(|it| it.depends_on.clone());
-        for (name, condition) in wanted.unwrap_or_default().0 {
+        let dependencies = nodes[index].container.as_ref().map(|it| it.depends_on.clone());
+        for (name, condition) in dependencies.unwrap_or_default().0 {
             let named = (0..nodes.len()).filter(|other| nodes[*other].names(nodes).contains(&name.as_str()));
             let named: Vec<usize> = named.collect();
             if named.is_empty() {

@@ -426,7 +426,7 @@ impl SystemSpec {
         options
     }
 
-    /// Where a program is. A path is meant from where the file is, a name is looked for in the `PATH`.
+    /// Resolves a program. A path is relative to the file's directory, and a name is looked up in `PATH`.
     pub(crate) fn program(&self, name: &str) -> PathBuf {
         match name.contains('/') {
             true => self.folder.join(name),

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_is_told_of_all_nodes() {
+    fn the_command_receives_all_nodes() {
         let own = own(r#"["./join.sh", "{clients}", "--slots={slots}", "{seed}"]"#);
         own.check_placeholders().unwrap();
         let nodes = [1, 2].map(|id| NodeAddrs::at(NodeId(id), IpAddr::from([10, 77, 0, id as u8])));

@@ -392,7 +392,7 @@ impl Program for Registered {
                             .is_some_and(|prefix| prefix.join("bin").join(program).is_file())
                 }
             };
-            // What a placeholder stands for is known only to a run.
+            // The value of a placeholder is known only during a run.
             !is_there && !program.contains('{')
         };
         let mut commands =

@@ -27,7 +27,7 @@ fn read(text: &str) -> Result<SystemSpec, String> {
 }
 
 #[test]
-fn a_file_says_how_to_start_a_node() {
+fn a_file_describes_how_to_start_a_node() {
     let own = read(FILE).unwrap();
     let folder = own.folder.clone();
     let kept = read(&own.to_toml()).unwrap();
@@ -113,7 +113,7 @@ fn a_program_of_maelstroms_needs_a_name_a_command_and_its_protocol() {
 }
 
 #[test]
-fn a_file_that_cannot_be_meant_so_is_refused() {
+fn an_invalid_file_is_rejected() {
     for (from, to, expected) in [
         ("my-kv", "My KV", "`My KV` is not a valid name"),
         ("my-kv", "raft", "the name raft is taken"),

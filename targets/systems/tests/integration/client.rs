@@ -1,4 +1,4 @@
-//! The client connection against a node that misbehaves: what each end of a call says about its op.
+//! Tests the outcome of an op for each way in which a call to a faulty node can end.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -32,7 +32,7 @@ fn take_request(stream: &mut BufReader<TcpStream>) {
     assert!(stream.read_line(&mut String::new()).unwrap() > 0);
 }
 
-fn answer(stream: &mut BufReader<TcpStream>, body: &str) {
+fn respond(stream: &mut BufReader<TcpStream>, body: &str) {
     let line = format!("{{\"src\":\"n1\",\"dest\":\"c1\",\"body\":{{{body}}}}}\n");
     stream.get_mut().write_all(line.as_bytes()).unwrap();
 }
@@ -45,11 +45,11 @@ async fn call(conn: &mut ClientConn, body: RequestBody<'_>, timeout: Duration) -
     conn.call(&Call { body, timeout }).await
 }
 
-/// One call to a node that answers it by `reply`.
-async fn answered(request: RequestBody<'_>, reply: &'static str) -> Completion {
+/// Makes one call to a node that responds with `reply`.
+async fn call_with_reply(request: RequestBody<'_>, reply: &'static str) -> Completion {
     let (addr, node) = node(move |mut stream| {
         take_request(&mut stream);
-        answer(&mut stream, reply);
+        respond(&mut stream, reply);
     });
     let completion = call(&mut connect(addr).await, request, LONG).await;
     node.join().unwrap();
@@ -57,8 +57,8 @@ async fn answered(request: RequestBody<'_>, reply: &'static str) -> Completion {
 }
 
 #[tokio::test]
-async fn an_answer_is_ok() {
-    let completion = answered(
+async fn a_response_is_ok() {
+    let completion = call_with_reply(
         READ,
         r#""type":"read_ok","in_reply_to":1,"value":5,"version":3,"node":"n2""#,
     )
@@ -86,10 +86,10 @@ async fn the_code_of_an_error_decides() {
         ("-1", Outcome::Info, ErrorCode::BEYOND),
     ] {
         let reply: &'static str = format!(r#""type":"error","in_reply_to":1,"code":{code}"#).leak();
-        let completion = answered(WRITE, reply).await;
+        let completion = call_with_reply(WRITE, reply).await;
         assert_eq!((completion.outcome, completion.error), (write, Some(error)));
         assert!(!completion.is_unreadable);
-        assert_eq!(answered(READ, reply).await.outcome, Outcome::Fail);
+        assert_eq!(call_with_reply(READ, reply).await.outcome, Outcome::Fail);
     }
 }
 
@@ -123,14 +123,14 @@ async fn a_connection_closed_after_the_request_is_info_and_no_more_usable() {
 }
 
 #[tokio::test]
-async fn an_answer_that_makes_no_sense_says_nothing_certain() {
+async fn an_invalid_response_is_indeterminate() {
     for reply in [
         r#""type":"read_ok","in_reply_to":1,"value":5,"version":1"#,
         r#""type":"write_ok","in_reply_to":7,"version":1"#,
         r#""type":"write_ok","version":1"#,
         r#""type":"huh","in_reply_to":1"#,
     ] {
-        let completion = answered(WRITE, reply).await;
+        let completion = call_with_reply(WRITE, reply).await;
         assert_eq!(
             (completion.outcome, completion.error),
             (Outcome::Info, Some(ErrorCode::CRASH)),
@@ -143,7 +143,7 @@ async fn an_answer_that_makes_no_sense_says_nothing_certain() {
 async fn a_status_is_read() {
     let (addr, node) = node(|mut stream| {
         take_request(&mut stream);
-        answer(
+        respond(
             &mut stream,
             r#""type":"status_ok","in_reply_to":1,"role":"leader","term":4,"leader":"n1","committed":3,
                "applied":2,"last":5,"incarnation":6"#

@@ -1,4 +1,5 @@
-//! The real etcd and ZooKeeper, and the services `kv` and `znodes` that take their places, one node each, asked for more than registers.
+//! Tests workloads other than registers on single nodes of etcd, ZooKeeper, and their bundled counterparts
+//! `kv` and `znodes`.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -16,7 +17,7 @@ use splitbrain_service::{Command, Registers, Response};
 use splitbrain_systems::{NodeAddrs, NodeSpec, System, systems};
 use tempfile::TempDir;
 
-/// Longer than any answer takes.
+/// The timeout of a request.
 const LONG: Duration = Duration::from_secs(30);
 
 /// A node of its own at this address of the loopback, which ends with the test.
@@ -179,7 +180,7 @@ impl Client {
     }
 }
 
-/// Requests of all workloads whose answers follow from the requests alone.
+/// Requests of all workloads whose responses are deterministic.
 fn requests() -> Vec<Value> {
     let mut state = 7_u64;
     let mut below = |limit: u64| {
@@ -205,7 +206,7 @@ fn requests() -> Vec<Value> {
     (0..200).map(request).collect()
 }
 
-/// An answer whose elements are in order: a set has none.
+/// Sorts the elements of a response, because a set is unordered.
 fn sorted(mut answer: Map<String, Value>) -> Map<String, Value> {
     if let Some(elements) = answer.get_mut("value").and_then(Value::as_array_mut) {
         elements.sort_by_key(Value::as_i64);
@@ -213,7 +214,7 @@ fn sorted(mut answer: Map<String, Value>) -> Map<String, Value> {
     answer
 }
 
-/// Asked by one client after the other, it answers as the bundled state machine does.
+/// Checks that the responses to sequential requests match those of the bundled state machine.
 async fn answers_as_the_bundled_systems_do(node: &Node) {
     let mut clients = [node.connect().await, node.connect().await];
     let mut state = Registers::new();
@@ -322,7 +323,7 @@ async fn locks(node: &Node) {
     one.ok(release(&third)).await;
 }
 
-/// All that clients ask etcd for.
+/// Tests all workloads of the etcd driver.
 async fn serves_as_etcd(name: &str, address: [u8; 4]) {
     let node = Node::start(name, address).await;
     answers_as_the_bundled_systems_do(&node).await;
@@ -358,7 +359,7 @@ async fn keep_awake(mut client: Client) {
     }
 }
 
-/// All that clients ask ZooKeeper for.
+/// Tests all workloads of the ZooKeeper driver.
 async fn serves_as_zookeeper(name: &str, address: [u8; 4]) {
     let node = Node::start(name, address).await;
     let awake = tokio::spawn(keep_awake(node.connect().await));
@@ -414,7 +415,7 @@ async fn reads_logs_by_offsets_with_gaps(node: &Node) {
 
 async fn watches(node: &Node) {
     let [mut writer, mut reader] = [node.connect().await, node.connect().await];
-    // What comes in one answer is a matter of time.
+    // How the events are split into responses depends on timing.
     let mut changes = async |from: u64, count: usize| {
         let (mut all, mut next) = (Vec::new(), from);
         while all.len() < count {

@@ -278,7 +278,7 @@ impl Router {
         }
     }
 
-    /// Drops a message to a name that nothing has, and responds to it if it is a request.
+    /// Drops a message to an unknown destination, and responds to it if it is a request.
     fn refuse(&mut self, packet: &Packet) {
         self.drop_message(packet, NO_SUCH_NODE);
         let request = Header::of(&packet.body).msg_id;

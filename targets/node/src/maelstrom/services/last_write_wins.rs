@@ -15,7 +15,7 @@ use super::request::Request;
 /// The number of replicas, as in Maelstrom's documentation.
 const REPLICAS: usize = 5;
 
-/// A value with its timestamp: the time at the replica that took it, and which one that was.
+/// A value with its timestamp: the logical time and the index of the replica that accepted the write.
 type Stamped = ((u64, usize), Value);
 
 /// The service.
@@ -23,7 +23,7 @@ pub(super) struct LastWriteWins {
     clocks: [u64; REPLICAS],
     /// The value of each key at each replica.
     keys: BTreeMap<String, [Option<Stamped>; REPLICAS]>,
-    /// The keys of which not all hold the same.
+    /// The keys on which the replicas differ.
     apart: BTreeSet<String>,
     /// The replica that gossips next.
     next_sender: usize,
@@ -115,7 +115,7 @@ mod tests {
         service.respond_at(4, &write(3));
         (0..2 * REPLICAS).for_each(|_| service.gossip());
         assert_eq!(all(&mut service), [Some(2); REPLICAS]);
-        // Now all know what time it is.
+        // The clocks of all replicas have now converged.
         service.respond_at(4, &write(4));
         (0..2 * REPLICAS).for_each(|_| service.gossip());
         assert_eq!(all(&mut service), [Some(4); REPLICAS]);

@@ -14,8 +14,8 @@ use super::super::Event;
 
 /// How long an attempt to connect may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
-/// A connection on which nothing comes through for so long is given up, by either end. TCP would wait ever longer until it tries
-/// again, and long after the way is free.
+/// Either end closes a connection that makes no progress for this long. TCP's exponential backoff would
+/// otherwise outlast a partition.
 const IDLE_MAX: Duration = Duration::from_secs(1);
 
 /// Sends `requests`, one per line, to the services at this address, and delivers their responses as incoming messages.
@@ -55,7 +55,7 @@ async fn serve_connection(
     let receive = async {
         let mut responses = BufReader::new(reader).lines();
         while let Some(response) = responses.next_line().await? {
-            // The host that takes them is gone only when all ends.
+            // The receiver is dropped only when the host exits.
             let _ = events.send(Event::FromService(response)).await;
         }
         Err(io::ErrorKind::UnexpectedEof.into())
@@ -66,7 +66,7 @@ async fn serve_connection(
     }
 }
 
-/// Sees to it that a connection ends soon after the way is cut.
+/// Configures a connection to fail soon after its link is blocked.
 pub(super) fn watch(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let seconds = IDLE_MAX.as_secs() as u32;

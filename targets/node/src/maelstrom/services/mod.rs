@@ -31,7 +31,7 @@ use sequential::Sequential;
 
 /// The interval between gossip steps of `lww-kv`. A write reaches all replicas within a fifth of a second.
 const GOSSIP_INTERVAL: Duration = Duration::from_millis(20);
-/// How long to wait when the system has no descriptor left for a connection.
+/// The delay after a failed accept, for example when no file descriptor is left.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// A request to a service, or its response.

@@ -53,7 +53,7 @@ impl Sequential {
         let mut state = seen + self.rng.next_u64() % (self.newest - seen + 1);
         let mut done = request.act(self.held(&request.key, state));
         if done.change.is_some() {
-            // To change the past would change what others have seen.
+            // An update must apply to the newest state, because other clients have seen the older ones.
             done = request.act(self.held(&request.key, self.newest));
             if let Some(value) = done.change {
                 self.change(&request.key, value);

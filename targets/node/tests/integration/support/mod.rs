@@ -1,4 +1,4 @@
-//! Whole nodes over loopback, each on a thread of its own, and a plain client.
+//! Complete nodes over loopback, each on its own thread, and a simple client.
 
 pub(crate) mod single_leader;
 
@@ -34,7 +34,7 @@ struct Running {
 impl Cluster {
     /// A cluster of nodes `1..=size`, none of them started.
     pub(crate) fn new(size: u16, snapshot_every: u64) -> Self {
-        // All sockets are bound before the first is let go, so that the ports differ.
+        // All sockets are bound before any is closed, so that the ports differ.
         let bind = || TcpListener::bind("127.0.0.1:0").unwrap();
         let bound: Vec<_> = (1..=size).map(|id| (NodeId(id), [bind(), bind()])).collect();
         let addrs = bound

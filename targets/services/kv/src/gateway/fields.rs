@@ -1,4 +1,4 @@
-//! The fields of a JSON object, each taken once, so that what is left in the end is known to be unknown.
+//! The fields of a JSON object. Each is removed when it is read, so that any remaining ones are unknown.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -38,7 +38,7 @@ impl Fields {
         found.filter(|value| !value.is_null())
     }
 
-    /// A whole number from 0 up, as a string or a number; 0 where it is missing.
+    /// A non-negative integer, as a string or a number. The default is 0.
     pub(super) fn number(&mut self, name: &str) -> Result<u64> {
         let Some(value) = self.take(name) else {
             return Ok(0);
@@ -77,7 +77,7 @@ impl Fields {
         }
     }
 
-    /// One of these, by its name or number; the first where it is missing.
+    /// One of the choices, by name or number. The default is the first.
     pub(super) fn choice<T: Copy>(&mut self, name: &str, known: &[(&str, T)]) -> Result<T> {
         let Some(value) = self.take(name) else {
             return Ok(known[0].1);
@@ -101,7 +101,7 @@ impl Fields {
         }
     }
 
-    /// That nothing is left.
+    /// Checks that no unknown field remains.
     pub(super) fn end(self) -> Result<()> {
         match self.0.keys().next() {
             None => Ok(()),

@@ -11,9 +11,9 @@ type Result<T> = std::result::Result<T, Problem>;
 /// A request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Changes something.
+    /// An update.
     Write(Command),
-    /// Only reads; what is `serializable` may be old.
+    /// A read. If it is `serializable`, the result may be stale.
     Read {
         /// The query.
         query: Query,
@@ -24,7 +24,7 @@ pub enum Request {
     Watch {
         /// The first key.
         key: Vec<u8>,
-        /// The key behind the last, as in [`Range::end`].
+        /// The exclusive end of the range, as in [`Range::end`].
         end: Vec<u8>,
         /// The first revision; 0 for the next one.
         from: u64,
@@ -33,10 +33,10 @@ pub enum Request {
     Status,
 }
 
-/// Reads what is posted to a path.
+/// Parses the body of a POST request to `path`.
 ///
 /// # Errors
-/// If there is nothing at the path, or the body is not understood.
+/// If the path is unknown, or the body is invalid.
 pub fn request(path: &str, body: &[u8]) -> Result<Request> {
     let known: fn(&mut Fields) -> Result<Request> = match path {
         "/v3/kv/range" => |fields| Ok(of(Op::Range(range(fields)?))),

@@ -1,5 +1,6 @@
-//! Golden scripts in `tests/scripts`: what etcd's API promises of revisions, transactions, leases and watches, played on one store. To see
-//! what a change of the store changes, run them with `UPDATE_GOLDENFILES=1` and read the difference.
+//! Runs the golden scripts in `tests/scripts` on one store. They cover the guarantees of etcd's API for
+//! revisions, transactions, leases and watches. To update them, run with `UPDATE_GOLDENFILES=1` and review
+//! the diff.
 
 use std::error::Error;
 use std::fs;

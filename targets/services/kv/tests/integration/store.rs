@@ -1,4 +1,4 @@
-//! The store against one that keeps a copy of everything at each revision, and the rules of leases and watches.
+//! Compares the store with a model that copies all keys at each revision, and tests leases and watches.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,7 @@ impl Store {
     }
 }
 
-/// Whether the key is still of a revision.
+/// The condition that a key was last modified at a revision.
 fn is_of(key: &str, revision: u64) -> Compare {
     Compare {
         key: key.into(),

@@ -9,17 +9,17 @@ pub struct ErrorCode(pub u16);
 impl ErrorCode {
     /// No response arrived in time.
     pub const TIMEOUT: Self = Self(0);
-    /// The request was for a node that is not there.
+    /// The destination node does not exist.
     pub const NODE_NOT_FOUND: Self = Self(1);
-    /// The node does not do that.
+    /// The node does not support the request.
     pub const NOT_SUPPORTED: Self = Self(10);
-    /// The node cannot serve at present, and did not begin to.
+    /// The node is temporarily unavailable, and did not start to execute the request.
     pub const TEMPORARILY_UNAVAILABLE: Self = Self(11);
     /// The request could not be understood.
     pub const MALFORMED_REQUEST: Self = Self(12);
     /// A failure occurred while the request was in flight.
     pub const CRASH: Self = Self(13);
-    /// The request was given up without effect.
+    /// The request was aborted without effect.
     pub const ABORT: Self = Self(14);
     /// The register was never written.
     pub const KEY_DOES_NOT_EXIST: Self = Self(20);
@@ -27,9 +27,9 @@ impl ErrorCode {
     pub const KEY_ALREADY_EXISTS: Self = Self(21);
     /// The register held something other than the `from` of the cas.
     pub const PRECONDITION_FAILED: Self = Self(22);
-    /// The transaction met another one.
+    /// The transaction conflicted with another one.
     pub const TXN_CONFLICT: Self = Self(30);
-    /// In the place of every code that is none of 16 bits. Like all that the table does not know it is indefinite.
+    /// Replaces any code that does not fit into 16 bits. Like all unknown codes, it is indefinite.
     pub const BEYOND: Self = Self(u16::MAX);
 
     /// The code's row in [`ERROR_CODES`], if it has one.

@@ -1,4 +1,4 @@
-//! Lines out of a byte stream, of bounded length, without a copy.
+//! Splits a byte stream into lines of bounded length, without copying.
 
 /// The longest line that either end accepts, in bytes without the newline. A request is about 100 bytes long.
 pub const MAX_LINE_BYTES: usize = 64 * 1024;
@@ -51,7 +51,7 @@ impl LineBuffer {
         &mut self.bytes
     }
 
-    /// The next whole line without its newline, or `None` until more bytes arrive.
+    /// The next complete line without its newline, or `None` until more bytes arrive.
     ///
     /// # Errors
     /// Once for each line over the limit.

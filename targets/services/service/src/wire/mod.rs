@@ -12,7 +12,8 @@
 //! In addition, a read of an unwritten register returns `"value":null` at version 0 instead of error 20, because it is
 //! an ordinary observation for a checker.
 //!
-//! Requests of other workloads than registers travel as they are, in Maelstrom's words ([`forms`](crate::forms)).
+//! Requests of workloads other than registers are sent unchanged, in Maelstrom's format
+//! ([`forms`](crate::forms)).
 
 pub mod big_integers;
 mod digest;

@@ -4,7 +4,7 @@ use serde::de::{Error, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splitbrain_consensus::{CatchUp, NodeId, Role};
 
-/// The node that `name` names, if it is written as a node is: `n` and a number from 1 up without leading zeros.
+/// Parses a node name: `n` and a positive number without leading zeros.
 #[must_use]
 pub fn node_named(name: &str) -> Option<NodeId> {
     let digits = name.strip_prefix('n')?;
@@ -22,7 +22,7 @@ pub(super) fn catch_up_named(name: &str) -> Option<CatchUp> {
     CatchUp::ALL.into_iter().find(|catch_up| catch_up.name() == name)
 }
 
-/// A node id that is its name in JSON.
+/// A node id that is serialized as its name.
 #[derive(Clone, Copy)]
 pub(super) struct Named(pub(super) NodeId);
 

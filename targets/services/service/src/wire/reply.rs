@@ -33,11 +33,11 @@ pub struct Served {
     pub incarnation: Option<Incarnation>,
     /// Its role, in its own view.
     pub role: Option<Role>,
-    /// When it was that, by its protocol's count of leaders.
+    /// The term or epoch in which it had that role.
     pub era: Option<Era>,
 }
 
-/// The number by which a protocol counts its leaders, under the protocol's own word for it.
+/// A term or an epoch, depending on the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Era {
     /// Raft's current term.
@@ -80,7 +80,7 @@ pub enum ReplyBody {
     },
     /// The node's status. The remaining fields are in [`Reply::served`], and are always present.
     StatusOk {
-        /// Whom it follows; itself where it leads.
+        /// Its leader, which may be the node itself.
         leader: Option<NodeId>,
         /// The highest version that it knows to be committed.
         committed: Version,
@@ -98,19 +98,19 @@ pub enum ReplyBody {
     },
     /// The cluster's membership, as the node knows it.
     MembersOk(Members),
-    /// The change of members was taken up, or is so already.
+    /// The membership change was accepted, or is already in effect.
     ChangeMembersOk,
-    /// The transfer of leadership was taken up.
+    /// The leadership transfer was accepted.
     TransferLeadershipOk,
     /// The reply for a workload other than registers: all fields except the common ones.
     Other(Map<String, Value>),
     /// There is no result.
     Error {
-        /// Why, in the table of codes.
+        /// The error code.
         code: ErrorCode,
         /// The error message.
         text: String,
-        /// The value that a failed compare (22) found, with its version: as good as a read.
+        /// The value that a failed compare (22) found, with its version. It is equivalent to a read.
         found: Option<(i64, Version)>,
     },
 }
@@ -128,8 +128,8 @@ impl ReplyBody {
 }
 
 impl From<Response> for ReplyBody {
-    fn from(answer: Response) -> Self {
-        match answer {
+    fn from(response: Response) -> Self {
+        match response {
             Response::Value { value, version } => Self::ReadOk { value, version },
             Response::Written { version } => Self::WriteOk { version },
             Response::Swapped { version } => Self::CasOk { version },
@@ -159,7 +159,7 @@ impl From<Response> for ReplyBody {
     }
 }
 
-/// Why a line is no reply.
+/// Why a line is not a valid reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a reply: {0}")]
 pub struct UnreadableReply(String);
@@ -181,7 +181,7 @@ struct Fields<'a> {
     kind: Cow<'a, str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     in_reply_to: Option<u64>,
-    /// The inner option is the value, null being nil; the outer one says whether the field is there.
+    /// The outer option is whether the field is present, and the inner one is `None` for null.
     #[serde(
         default,
         deserialize_with = "present",
@@ -342,7 +342,7 @@ fn fields(reply: &Reply) -> Fields<'_> {
         }
         ReplyBody::ChangeMembersOk => "change_members_ok",
         ReplyBody::TransferLeadershipOk => "transfer_leadership_ok",
-        // Its own type takes this place.
+        // Its own `type` field replaces this.
         ReplyBody::Other(_) => "",
         ReplyBody::Error { code, text, found } => {
             (fields.code, fields.text) = (Some(code.0.into()), Some(Cow::Borrowed(text.as_str())));
@@ -365,7 +365,7 @@ fn named(nodes: &[NodeId]) -> Vec<Named> {
 /// version is required, because no default would be correct.
 ///
 /// # Errors
-/// If the line is no JSON, lacks a field that its type needs, or is of an unknown type.
+/// If the line is not JSON, lacks a required field, or has an unknown type.
 pub fn decode_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
     let Envelope { body: fields, .. } = read(line)?;
     Ok(Reply {
@@ -375,10 +375,10 @@ pub fn decode_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
     })
 }
 
-/// Reads a line as the reply to a request of another workload than registers. An error is one as ever.
+/// Parses a line as the reply for a workload other than registers. Errors have the usual format.
 ///
 /// # Errors
-/// If the line is no JSON, or no reply.
+/// If the line is not JSON, or not a reply.
 pub fn decode_other_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
     #[derive(Deserialize)]
     struct Whole {

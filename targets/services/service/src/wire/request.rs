@@ -15,7 +15,7 @@ use super::names::Named;
 pub struct Request<'a> {
     /// The client's name, to which the reply is addressed.
     pub src: Cow<'a, str>,
-    /// The name of the node that is meant.
+    /// The name of the destination node.
     pub dest: Cow<'a, str>,
     /// Chosen by the client; the reply repeats it as `in_reply_to`.
     pub msg_id: u64,
@@ -26,29 +26,29 @@ pub struct Request<'a> {
 /// The body of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestBody<'a> {
-    /// Begin a session on this connection, or go on with one that was served elsewhere. A node that does not know of
-    /// sessions takes every client in.
+    /// Start a session on this connection, or resume one from another node. A node without sessions accepts
+    /// every client.
     Connect {
         /// The highest version that the client has seen in its session; 0 in a new one.
         last_seen: Version,
     },
     /// The value of a register.
     Read {
-        /// Which register.
+        /// The register's key.
         key: u64,
-        /// By which read mode; the system's strongest default where it is left out.
+        /// The read mode, or `None` for the system's default.
         read_mode: Option<Cow<'a, str>>,
     },
     /// Store a value.
     Write {
-        /// Which register.
+        /// The register's key.
         key: u64,
         /// The value.
         value: i64,
     },
     /// Store `to` if the register holds `from`.
     Cas {
-        /// Which register.
+        /// The register's key.
         key: u64,
         /// The value expected.
         from: i64,
@@ -59,14 +59,14 @@ pub enum RequestBody<'a> {
     Status,
     /// Requests the cluster's membership, as the node knows it.
     Members,
-    /// Make these the members.
+    /// Requests a membership change.
     ChangeMembers {
-        /// The members wanted: the voters, and where the system has observers, these as well.
+        /// The requested members: the voters, and the observers if the system has any.
         members: Vec<NodeId>,
     },
-    /// Pass leadership on.
+    /// Requests a leadership transfer.
     TransferLeadership {
-        /// To whom.
+        /// The new leader.
         target: NodeId,
     },
     /// A request of a workload other than registers: all fields except `msg_id`. See [`forms`](crate::forms).
@@ -79,7 +79,7 @@ pub enum RequestBody<'a> {
 }
 
 impl RequestBody<'_> {
-    /// Whether this is a read, or another request that has no effect whatever becomes of it.
+    /// Whether the request has no effect, regardless of its outcome.
     #[must_use]
     pub fn is_read(&self) -> bool {
         match self {
@@ -141,7 +141,7 @@ struct Fields<'a> {
     workload: Option<IgnoredAny>,
 }
 
-/// The types of requests that have a form of their own here.
+/// The request types that have their own variant.
 const TYPES: [&str; 8] = [
     "connect",
     "read",
@@ -156,7 +156,7 @@ const TYPES: [&str; 8] = [
 /// Reads a line, without its newline, as a request.
 ///
 /// # Errors
-/// If the line is no JSON, lacks a field or has one of a wrong type (12).
+/// If the line is not JSON, lacks a field, or has one of the wrong type (12).
 pub fn decode_request(line: &[u8]) -> Result<Request<'_>, Rejected> {
     let read = serde_json::from_slice::<Envelope<'_>>(line);
     let is_plain = |read: &Envelope<'_>| read.body.workload.is_none() && TYPES.contains(&&*read.body.kind);
@@ -244,7 +244,7 @@ fn body(fields: Fields<'_>) -> Result<RequestBody<'_>, (ErrorCode, String)> {
     })
 }
 
-/// A line as a request of another workload than registers, if it is one.
+/// Parses a line as a request of a workload other than registers, if it is one.
 fn other(line: &[u8]) -> Option<Request<'static>> {
     #[derive(Deserialize)]
     struct WireMessage {
@@ -267,7 +267,7 @@ fn other(line: &[u8]) -> Option<Request<'static>> {
     })
 }
 
-/// The rejection of a line that is no request, with as much of its address as can be read.
+/// The rejection of an invalid line, with its sender and id if they are readable.
 fn malformed(line: &[u8], error: &serde_json::Error) -> Rejected {
     #[derive(Deserialize)]
     struct Address {

@@ -1,4 +1,4 @@
-//! Records as bytes: big-endian, and each text and buffer after its length.
+//! The Jute encoding: big-endian integers, and length-prefixed strings and buffers.
 
 use crate::tree::Stat;
 
@@ -24,7 +24,7 @@ impl<'a> Reader<'a> {
         self.take(8)?.try_into().ok().map(i64::from_be_bytes)
     }
 
-    /// A buffer; one of length -1 is null, and taken for empty.
+    /// A buffer. Length -1 means null, which is read as empty.
     pub(super) fn buffer(&mut self) -> Option<Vec<u8>> {
         match self.int()? {
             -1 => Some(Vec::new()),

@@ -11,7 +11,7 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 /// How many steps a request may have.
 const STEPS_MAX: usize = 100_000;
 
-/// Bytes as they arrive, and the frames that are whole.
+/// Buffers received bytes, and splits them into frames.
 #[derive(Debug, Default)]
 pub struct Frames(Vec<u8>);
 
@@ -51,13 +51,13 @@ impl Frames {
 pub struct Connect {
     /// The highest zxid that the client has seen.
     pub last_seen: Version,
-    /// After how many milliseconds of silence the session shall end.
+    /// The requested session timeout, in milliseconds.
     pub timeout_ms: u32,
     /// The session to resume, or 0 for a new one.
     pub session: u64,
 }
 
-/// Reads the first frame. `None` where it is something else, or the password is not that of the session.
+/// Parses the first frame. Returns `None` if it is not a connect request, or has the wrong password.
 #[must_use]
 pub fn connect(frame: &[u8]) -> Option<Connect> {
     let mut reader = Reader(frame);
@@ -78,7 +78,7 @@ pub struct Request {
     pub xid: i32,
     /// Its number in `ZooDefs.OpCode`.
     pub operation: i32,
-    /// Those of its parts, where it has several.
+    /// The operation codes of its parts, if it is a multi.
     pub parts: Vec<i32>,
     /// The body.
     pub what: What,
@@ -87,26 +87,26 @@ pub struct Request {
 /// The body of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
-    /// To write.
+    /// An update.
     Write(Vec<Step>),
     /// A read, which also sets a watch if `watches` is true.
     Read {
-        /// What.
+        /// The query.
         query: Query,
-        /// Whether a watch is left there.
+        /// Whether to set a watch.
         watches: bool,
     },
-    /// That the server catches up with its leader.
+    /// Makes the server catch up with its leader.
     Sync(String),
     /// A heartbeat that keeps the session alive.
     Ping,
-    /// That it ends.
+    /// Closes the session.
     Close,
-    /// Something that is not done here.
+    /// An unsupported request.
     Refused(Error),
 }
 
-/// Reads a request; `None` where it has not even a header.
+/// Parses a request. Returns `None` if its header is incomplete.
 #[must_use]
 pub fn request(frame: &[u8]) -> Option<Request> {
     let mut reader = Reader(frame);
@@ -154,7 +154,7 @@ fn what(operation: i32, parts: &mut Vec<i32>, reader: &mut Reader<'_>) -> Option
     })
 }
 
-/// The parts of a request of several, each behind its operation.
+/// Parses the parts of a multi, each of which follows its operation code.
 fn all<T>(
     parts: &mut Vec<i32>,
     reader: &mut Reader<'_>,
@@ -211,7 +211,7 @@ fn step(operation: i32, reader: &mut Reader<'_>) -> Option<Result<Step, Error>> 
 fn create(reader: &mut Reader<'_>) -> Option<Result<Step, Error>> {
     let (path, data) = (reader.text()?, reader.buffer()?);
     let is_open = is_open_to_all(reader)?;
-    // Bits of `CreateMode`; those above are containers, and nodes that live for some time.
+    // The bits of `CreateMode`. Higher values denote container and TTL nodes.
     let flags = reader.int()?;
     Some(match flags {
         _ if !is_open => Err(Error::InvalidAcl),

@@ -1,5 +1,6 @@
-//! Golden scripts in `tests/scripts`: the recipes of the ZooKeeper paper (Hunt et al., USENIX ATC 2010, §2.3 and §2.4), played on one
-//! tree. To see what a change of the tree changes, run them with `UPDATE_GOLDENFILES=1` and read the difference.
+//! Runs the golden scripts in `tests/scripts` on one tree. They cover the recipes of the ZooKeeper paper
+//! (Hunt et al., USENIX ATC 2010, §2.3 and §2.4). To update them, run with `UPDATE_GOLDENFILES=1` and review
+//! the diff.
 
 use std::collections::BTreeMap;
 use std::error::Error;
