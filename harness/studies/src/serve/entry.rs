@@ -1,4 +1,4 @@
-//! What a run, a comparison or a campaign in the store says of itself.
+//! Reads the summary of a run, comparison, campaign or hunt in the store.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -7,7 +7,7 @@ use serde::Deserialize;
 use splitbrain_reports::comparison::{Comparison, Setting};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
-use super::files::{NOTHING, Store};
+use super::files::{NOT_FOUND, Store};
 use crate::campaign::dashboard::Summary;
 use crate::campaign::plan::Header;
 use crate::campaign::signature;
@@ -15,10 +15,10 @@ use crate::hunt;
 use crate::output::plural;
 use crate::utc::Utc;
 
-/// What is run on a campaign's night: there from the first run on, unlike `campaign.json`.
+/// The plan of a nightly run. Unlike `campaign.json`, it exists before the first test finishes.
 pub(super) const PLAN: &str = "plan.jsonl";
 
-/// What something is.
+/// The type of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Run,
@@ -27,57 +27,57 @@ pub(super) enum Kind {
     Hunt,
 }
 
-/// Something in the store.
+/// A run, comparison, campaign or hunt in the store.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Entry {
     pub(super) kind: Kind,
     pub(super) name: String,
-    /// Its folder, from the store.
-    pub(super) folder: PathBuf,
-    /// The page in it; none if there is none.
+    /// Its directory, relative to the store.
+    pub(super) directory: PathBuf,
+    /// The file name of its report, if it has one.
     pub(super) page: Option<String>,
-    /// When it began, `20260131T030012Z`, or else was written.
+    /// The start time, such as `20260131T030012Z`, or the modification time if that is unknown.
     pub(super) time: String,
-    /// What was tested, on how many nodes, under which faults.
+    /// The system, node count and faults.
     pub(super) about: String,
-    /// In which read modes.
+    /// The tested read modes, separated by commas.
     pub(super) read_modes: String,
-    /// None if it says none.
+    /// `None` if the results are missing or unreadable.
     pub(super) verdict: Option<RunVerdict>,
     pub(super) reason: String,
     pub(super) signatures: Vec<String>,
-    /// The run that it was made from by making it smaller, as it was told then.
+    /// The path of the run that this one was shrunk from, as recorded at that time.
     pub(super) shrunk_from: Option<PathBuf>,
-    /// Whether it is all nights of a campaign, whose runs lie elsewhere.
-    pub(super) is_of_nights: bool,
-    /// All that a search looks at, in lower case.
+    /// Whether this summarizes all nightly runs of a campaign, whose tests are stored elsewhere.
+    pub(super) is_multi_run_summary: bool,
+    /// The searchable text, in lower case.
     words: String,
 }
 
 impl Entry {
-    /// Whether all these words, in lower case, are said of it.
-    pub(super) fn fits(&self, words: &[&str]) -> bool {
+    /// Whether the searchable text contains all of these lower-case words.
+    pub(super) fn matches_query(&self, words: &[&str]) -> bool {
         words.iter().all(|word| self.words.contains(word))
     }
 
-    /// Whether what is in a folder below its own belongs to it: the runs of a comparison or a campaign; or by which a run was
-    /// repeated or made smaller.
-    pub(super) fn owns(&self, folder: &Path) -> bool {
-        let within = folder.strip_prefix(&self.folder);
+    /// Whether the entry in `directory` belongs to this one: a run of a comparison or campaign, or a run that
+    /// reproduces or shrinks this run.
+    pub(super) fn owns(&self, directory: &Path) -> bool {
+        let within = directory.strip_prefix(&self.directory);
         match self.kind {
             Kind::Run | Kind::Hunt => within.is_ok(),
             Kind::Comparison | Kind::Campaign => {
-                !self.is_of_nights && within.is_ok_and(|within| within.starts_with("runs"))
+                !self.is_multi_run_summary && within.is_ok_and(|within| within.starts_with("runs"))
             }
         }
     }
 }
 
-/// What a file in the store tells of; it was changed at this time.
-pub(super) fn read(store: &Store, file: &Path, kind: Kind, changed: SystemTime) -> Option<Entry> {
-    let folder = file.parent()?;
-    let within = folder.strip_prefix(store.path()).ok()?;
-    // By the store: what is a link to elsewhere is not read here either.
+/// Reads the entry that `file` describes. `modified` is the fallback for its start time.
+pub(super) fn read(store: &Store, file: &Path, kind: Kind, modified: SystemTime) -> Option<Entry> {
+    let directory = file.parent()?;
+    let within = directory.strip_prefix(store.path()).ok()?;
+    // Read through the store, so that symlinks that point outside it are not followed.
     let text = |name: &str| store.text(&within.join(name)).map_err(|error| error.to_string());
     let name = file.file_name()?.to_string_lossy();
     let mut entry = match kind {
@@ -87,22 +87,22 @@ pub(super) fn read(store: &Store, file: &Path, kind: Kind, changed: SystemTime) 
         Kind::Campaign => campaign(&name, &text),
         Kind::Hunt => hunt(&name, &text),
     };
-    within.clone_into(&mut entry.folder);
+    within.clone_into(&mut entry.directory);
     if entry.time.is_empty() {
-        entry.time = time_of(folder, changed);
+        entry.time = time_of(directory, modified);
     }
     entry.words = words(&entry);
     Some(entry)
 }
 
-/// Reads a file beside the one that said what it is.
-type Text<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
+/// Reads a file in the entry's directory by name.
+type ReadFile<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
 pub(super) fn blank(kind: Kind, name: String) -> Entry {
     Entry {
         kind,
         name,
-        folder: PathBuf::new(),
+        directory: PathBuf::new(),
         page: None,
         time: String::new(),
         about: String::new(),
@@ -111,14 +111,14 @@ pub(super) fn blank(kind: Kind, name: String) -> Entry {
         reason: String::new(),
         signatures: Vec::new(),
         shrunk_from: None,
-        is_of_nights: false,
+        is_multi_run_summary: false,
         words: String::new(),
     }
 }
 
-/// What `test.json` says that a list needs.
+/// The fields of `test.json` that the list needs.
 #[derive(Deserialize)]
-struct Configured {
+struct TestConfig {
     name: String,
     system: String,
     mutant: Option<String>,
@@ -135,44 +135,36 @@ struct Mode {
     name: String,
 }
 
-fn run(text: &Text<'_>) -> Entry {
-    let configured = text("test.json")
-        .and_then(|text| serde_json::from_str::<Configured>(&text).map_err(|error| error.to_string()));
-    let configured = match configured {
-        Ok(configured) => configured,
+fn run(text: &ReadFile<'_>) -> Entry {
+    let config = text("test.json")
+        .and_then(|text| serde_json::from_str::<TestConfig>(&text).map_err(|error| error.to_string()));
+    let config = match config {
+        Ok(config) => config,
         Err(error) => {
             let mut entry = blank(Kind::Run, "unreadable".to_owned());
             entry.reason = format!("test.json: {error}");
             return entry;
         }
     };
-    let subject = match &configured.mutant {
-        Some(mutant) => format!("{}/{mutant}", configured.system),
-        None => configured.system,
+    let subject = match &config.mutant {
+        Some(mutant) => format!("{}/{mutant}", config.system),
+        None => config.system,
     };
-    let modes: Vec<&str> = configured
-        .read_modes
-        .iter()
-        .map(|mode| mode.name.as_str())
-        .collect();
-    let mut entry = blank(Kind::Run, configured.name);
-    entry.shrunk_from = configured.shrunk_from;
-    let faults = match (&configured.schedule_file, configured.nemesis.is_empty()) {
+    let modes: Vec<&str> = config.read_modes.iter().map(|mode| mode.name.as_str()).collect();
+    let mut entry = blank(Kind::Run, config.name);
+    entry.shrunk_from = config.shrunk_from;
+    let faults = match (&config.schedule_file, config.nemesis.is_empty()) {
         (Some(_), _) => "faults from a file".to_owned(),
         (None, true) => "no faults".to_owned(),
-        (None, false) => configured.nemesis.join(" + "),
+        (None, false) => config.nemesis.join(" + "),
     };
-    let nodes = plural(configured.nodes.len() as u64, "node");
-    let planted = if configured.mutant.is_some() {
-        " (mutant)"
-    } else {
-        ""
-    };
-    entry.about = format!("{subject}{planted}, {nodes}, {faults}, seed {}", configured.seed);
+    let nodes = plural(config.nodes.len() as u64, "node");
+    let mutant_note = if config.mutant.is_some() { " (mutant)" } else { "" };
+    entry.about = format!("{subject}{mutant_note}, {nodes}, {faults}, seed {}", config.seed);
     entry.read_modes = modes.join(", ");
     entry.page = Some("report.html".to_owned());
     let results = match text("results.json") {
-        Err(error) if error == NOTHING => {
+        Err(error) if error == NOT_FOUND => {
             entry.reason = "It is still running, or was interrupted.".to_owned();
             return entry;
         }
@@ -190,7 +182,7 @@ fn run(text: &Text<'_>) -> Entry {
     entry
 }
 
-fn comparison(name: &str, text: &Text<'_>) -> Entry {
+fn comparison(name: &str, text: &ReadFile<'_>) -> Entry {
     match text(name).and_then(|text| Comparison::from_json(&text).map_err(|error| error.to_string())) {
         Ok(found) => {
             let mut entry = blank(Kind::Comparison, found.name);
@@ -225,7 +217,7 @@ fn comparison(name: &str, text: &Text<'_>) -> Entry {
     }
 }
 
-fn campaign(name: &str, text: &Text<'_>) -> Entry {
+fn campaign(name: &str, text: &ReadFile<'_>) -> Entry {
     match text(name)
         .and_then(|text| serde_json::from_str::<Summary>(&text).map_err(|error| error.to_string()))
     {
@@ -237,10 +229,10 @@ fn campaign(name: &str, text: &Text<'_>) -> Entry {
                     None => format!("{}, nightly run {}", found.campaign, found.night),
                 },
             );
-            entry.is_of_nights = found.file.is_some();
+            entry.is_multi_run_summary = found.file.is_some();
             entry.about = found.subjects.join(", ");
             entry.read_modes = found.read_modes.join(", ");
-            // The page lies beside it: a name that leads elsewhere is none.
+            // The page must be in the same directory, so a name that contains a slash is ignored.
             entry.page = Some(found.page).filter(|page| !page.contains('/'));
             entry.time = found.started;
             entry.verdict = Some(found.verdict);
@@ -252,7 +244,7 @@ fn campaign(name: &str, text: &Text<'_>) -> Entry {
     }
 }
 
-fn hunt(name: &str, text: &Text<'_>) -> Entry {
+fn hunt(name: &str, text: &ReadFile<'_>) -> Entry {
     match text(name).and_then(|text| hunt::Listed::parse(&text).map_err(|error| error.to_string())) {
         Ok(listed) => Entry {
             about: listed.tried,
@@ -265,8 +257,8 @@ fn hunt(name: &str, text: &Text<'_>) -> Entry {
     }
 }
 
-/// A campaign that goes on, or was cut short.
-fn plan(text: &Text<'_>) -> Entry {
+/// The entry of a campaign that is still running or was interrupted.
+fn plan(text: &ReadFile<'_>) -> Entry {
     let header = text(PLAN).and_then(|text| {
         let first = text.lines().next().unwrap_or_default();
         serde_json::from_str::<Header>(first).map_err(|error| error.to_string())
@@ -289,9 +281,9 @@ fn unreadable(kind: Kind, name: &str, error: &str) -> Entry {
     entry
 }
 
-/// When something began, by the name of its folder, `20260131T030012Z-17`; else when it was written.
-fn time_of(folder: &Path, changed: SystemTime) -> String {
-    let name = folder.file_name().unwrap_or_default().to_string_lossy();
+/// The start time from a directory name such as `20260131T030012Z-17`, or else the modification time.
+fn time_of(directory: &Path, modified: SystemTime) -> String {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
     let start = name.split('-').next().unwrap_or_default();
     let is_time = start.len() == 16
         && start.ends_with('Z')
@@ -301,7 +293,7 @@ fn time_of(folder: &Path, changed: SystemTime) -> String {
     if is_time {
         return start.to_owned();
     }
-    let since = changed
+    let since = modified
         .duration_since(UNIX_EPOCH)
         .map_or(0, |since| since.as_secs());
     Utc::from_unix(since).compact()
@@ -310,7 +302,7 @@ fn time_of(folder: &Path, changed: SystemTime) -> String {
 fn words(entry: &Entry) -> String {
     let kind = kind_name(entry.kind);
     let verdict = entry.verdict.map_or("no verdict", verdict_name);
-    let folder = entry.folder.to_string_lossy();
+    let directory = entry.directory.to_string_lossy();
     let parts = [
         kind,
         verdict,
@@ -319,7 +311,7 @@ fn words(entry: &Entry) -> String {
         &entry.read_modes,
         &entry.reason,
         &entry.time,
-        &folder,
+        &directory,
     ];
     format!("{}\n{}", parts.join("\n"), entry.signatures.join("\n")).to_lowercase()
 }

@@ -1,4 +1,4 @@
-//! Files and folders of the store, and nothing outside of it.
+//! Access to files and directories, confined to the store.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -10,43 +10,44 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 
-use super::answer::Kind;
+use super::response::Kind;
 use crate::failure::{Failure, Result};
 
-/// More entries of a folder than this are not listed.
+/// The maximum number of listed entries per directory.
 pub(super) const ENTRIES_MAX: usize = 5_000;
 
-/// A text longer than this is none that tells what a run is.
+/// The maximum number of bytes read from a metadata file.
 const TEXT_MAX: u64 = 64 << 20;
-/// That there is nothing at a path.
-pub(super) const NOTHING: &str = "no readable file at this path";
+/// The error message for a path without a readable file.
+pub(super) const NOT_FOUND: &str = "no readable file at this path";
 
-/// The store.
+/// An open store directory.
 pub(super) struct Store {
     root: File,
     path: PathBuf,
 }
 
-/// What is at a path.
+/// The file or directory at a path.
 pub(super) enum Found {
     File { file: File, length: u64 },
-    Folder(Vec<Entry>),
+    Directory(Vec<Entry>),
 }
 
-/// What lies in a folder.
+/// A directory entry.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) is_file: bool,
     pub(super) name: Vec<u8>,
-    /// In bytes; 0 for a folder.
+    /// The size in bytes, or 0 if this is not a regular file.
     pub(super) length: u64,
 }
 
 impl Store {
-    /// The store in this folder.
+    /// Opens the store in this directory.
     ///
     /// # Errors
-    /// [`Failure::Input`] if there is none; [`Failure::Host`] if this kernel cannot keep paths within it.
+    /// [`Failure::Input`] if the directory cannot be opened; [`Failure::Host`] if the kernel cannot confine
+    /// paths to it.
     pub(super) fn open(path: &Path) -> Result<Self> {
         let missing = |error: io::Error| {
             Failure::Input(format!(
@@ -54,15 +55,15 @@ impl Store {
                 path.display()
             ))
         };
-        let is_folder = fs::metadata(path).map_err(missing)?.is_dir();
-        if !is_folder {
+        let is_directory = fs::metadata(path).map_err(missing)?.is_dir();
+        if !is_directory {
             return Err(missing(io::ErrorKind::NotADirectory.into()));
         }
         let store = Self {
             root: File::open(path).map_err(missing)?,
             path: path.to_owned(),
         };
-        match store.beneath(Path::new(".")) {
+        match store.open_beneath(Path::new(".")) {
             Ok(_) => Ok(store),
             Err(error) => Err(Failure::Host {
                 problem: format!("this kernel cannot confine paths to the store: openat2: {error}"),
@@ -71,15 +72,15 @@ impl Store {
         }
     }
 
-    /// Where it is.
+    /// The path of the store.
     pub(super) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Opens what is at a path. The kernel itself refuses, at the moment of opening, what leads out of the store: `..`, and
-    /// links to elsewhere, whatever was changed meanwhile.
-    fn beneath(&self, path: &Path) -> io::Result<File> {
-        // A pipe or a device must not block or do something by being opened.
+    /// Opens a path relative to the store. The kernel rejects `..` and symlinks that escape the store during
+    /// the open itself, so a concurrent rename cannot bypass the check.
+    fn open_beneath(&self, path: &Path) -> io::Result<File> {
+        // Opening a FIFO must not block, and opening a terminal must not make it the controlling one.
         let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK | OFlag::O_NOCTTY;
         let how = OpenHow::new()
             .flags(flags)
@@ -87,17 +88,17 @@ impl Store {
         Ok(openat2(self.root.as_fd(), path, how)?.into())
     }
 
-    /// What is at the path of these names; none if there is nothing that may be shown.
+    /// Looks up the path with these components. Returns `None` if it is missing or must not be served.
     ///
     /// # Errors
-    /// If it is there and cannot be read.
+    /// If the path exists but cannot be read.
     pub(super) fn find(&self, names: &[Vec<u8>]) -> io::Result<Option<Found>> {
         let path: PathBuf = names.iter().map(|name| OsStr::from_bytes(name)).collect();
         let path = if names.is_empty() { Path::new(".") } else { &path };
-        let file = match self.beneath(path) {
+        let file = match self.open_beneath(path) {
             Ok(file) => file,
             Err(error) => {
-                let nothing = [
+                let not_found = [
                     Errno::ENOENT,
                     Errno::ENOTDIR,
                     Errno::EXDEV,
@@ -105,36 +106,36 @@ impl Store {
                     Errno::ENXIO,
                     Errno::ENAMETOOLONG,
                 ];
-                let is_nothing = nothing
+                let is_not_found = not_found
                     .iter()
                     .any(|errno| error.raw_os_error() == Some(*errno as i32));
-                return if is_nothing { Ok(None) } else { Err(error) };
+                return if is_not_found { Ok(None) } else { Err(error) };
             }
         };
-        let about = file.metadata()?;
-        if about.is_dir() {
-            return Ok(Some(Found::Folder(entries(&file)?)));
+        let metadata = file.metadata()?;
+        if metadata.is_dir() {
+            return Ok(Some(Found::Directory(entries(&file)?)));
         }
-        // Neither pipes nor devices nor sockets.
-        Ok(about.is_file().then_some(Found::File {
+        // FIFOs, devices and sockets are not served.
+        Ok(metadata.is_file().then_some(Found::File {
             file,
-            length: about.len(),
+            length: metadata.len(),
         }))
     }
 }
 
 impl Store {
-    /// The text of a file.
+    /// Reads a file as text.
     ///
     /// # Errors
-    /// If there is no file that may be shown, or it cannot be read, or is no text.
+    /// If the file is missing, must not be served, cannot be read, or is not UTF-8.
     pub(super) fn text(&self, path: &Path) -> io::Result<String> {
         let names: Vec<Vec<u8>> = path
             .components()
             .map(|part| part.as_os_str().as_bytes().to_vec())
             .collect();
         let Some(Found::File { file, .. }) = self.find(&names)? else {
-            return Err(io::Error::other(NOTHING));
+            return Err(io::Error::other(NOT_FOUND));
         };
         let mut text = String::new();
         file.take(TEXT_MAX).read_to_string(&mut text)?;
@@ -142,37 +143,37 @@ impl Store {
     }
 }
 
-/// What lies in an open folder, folders first. Links are shown as what they lead to, if it can be told.
-fn entries(folder: &File) -> io::Result<Vec<Entry>> {
-    // The folder that was opened, and not whatever may have taken its name since.
-    let path = PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
+/// The entries of an open directory, with regular files last. Symlinks are not followed.
+fn entries(directory: &File) -> io::Result<Vec<Entry>> {
+    // List through the descriptor, because the path may have been replaced since it was opened.
+    let path = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
     let mut entries = Vec::new();
     for entry in fs::read_dir(&path)?.take(ENTRIES_MAX) {
         let entry = entry?;
-        let about = entry.metadata().ok();
-        let is_file = about.as_ref().is_some_and(fs::Metadata::is_file);
+        let metadata = entry.metadata().ok();
+        let is_file = metadata.as_ref().is_some_and(fs::Metadata::is_file);
         entries.push(Entry {
             is_file,
             name: entry.file_name().as_bytes().to_vec(),
-            length: about.filter(|_| is_file).map_or(0, |about| about.len()),
+            length: metadata.filter(|_| is_file).map_or(0, |metadata| metadata.len()),
         });
     }
     entries.sort();
     Ok(entries)
 }
 
-/// What a browser may make of a file of this name.
+/// The response type for a file with this name.
 pub(super) fn kind(name: &[u8]) -> Kind {
     let name = String::from_utf8_lossy(name);
     let is_page = matches!(
         &*name,
         "report.html" | "comparison.html" | "campaign.html" | "hunt.html"
     ) || name.starts_with("campaign-") && name.ends_with(".html");
-    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
-    match ending {
+    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    match extension {
         _ if is_page => Kind::Page,
         "svg" => Kind::Svg,
-        // Any other page is shown as the text that it is.
+        // Other HTML files are served as plain text.
         "html" | "htm" | "json" | "jsonl" | "toml" | "log" | "txt" | "md" | "edn" | "xml" | "prom" => {
             Kind::Text
         }
@@ -187,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_lead_nowhere_but_within() {
+    fn symlinks_cannot_escape_the_store() {
         let root = tempfile::tempdir().unwrap();
         let at = |path: &str| root.path().join(path);
         fs::create_dir_all(at("store/runs/1")).unwrap();
@@ -211,7 +212,7 @@ mod tests {
                 "{inside}"
             );
         }
-        assert!(matches!(find("latest"), Some(Found::Folder(entries)) if entries.len() == 1));
+        assert!(matches!(find("latest"), Some(Found::Directory(entries)) if entries.len() == 1));
         for outside in [
             "out",
             "up",
@@ -226,14 +227,14 @@ mod tests {
         ] {
             assert!(find(outside).is_none(), "{outside}");
         }
-        // Even names that no request may have.
+        // The store also rejects paths that request validation never lets through.
         for dots in ["..", "../secret", "runs/../../secret"] {
             assert!(find(dots).is_none(), "{dots}");
         }
     }
 
     #[test]
-    fn only_our_own_pages_are_pages() {
+    fn only_report_pages_are_served_as_html() {
         for (name, expected) in [
             ("report.html", Kind::Page),
             ("campaign-nightly.html", Kind::Page),
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn no_store_is_refused() {
+    fn a_missing_store_is_a_usage_error() {
         let root = tempfile::tempdir().unwrap();
         let file = root.path().join("file");
         fs::write(&file, "").unwrap();

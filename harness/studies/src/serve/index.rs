@@ -1,4 +1,4 @@
-//! Finds what is in the store: runs, comparisons, campaigns and hunts.
+//! Indexes the runs, comparisons, campaigns and hunts in the store.
 
 use std::collections::HashMap;
 use std::fs;
@@ -11,69 +11,70 @@ use super::files::Store;
 use super::tree::Tree;
 use crate::hunt;
 
-/// How deep is looked: a campaign has its runs at `NIGHT/runs/ID/NAME/RUN`, and what `repro` adds lies two below.
+/// The maximum directory depth. A campaign stores its runs at `DATE/runs/ID/NAME/RUN`, and `repro` adds runs
+/// further below.
 const DEPTH_MAX: usize = 9;
-/// More than this is not listed.
+/// The maximum number of indexed entries.
 const ENTRIES_MAX: usize = 100_000;
-/// What a run wrote of itself, in which no other run lies.
-const OF_A_RUN: [&str; 2] = ["nodes", "plots"];
+/// Subdirectories of a run that never contain other runs.
+const RUN_SUBDIRECTORIES: [&str; 2] = ["nodes", "plots"];
 
-/// What was found the last time, so that only what has changed is read again.
+/// Caches entries by modification time and size, so that only changed files are read again.
 #[derive(Default)]
 pub(super) struct Index {
-    known: Mutex<HashMap<PathBuf, (SystemTime, u64, Entry)>>,
+    cache: Mutex<HashMap<PathBuf, (SystemTime, u64, Entry)>>,
 }
 
 impl Index {
-    /// Everything in the store as it is now.
+    /// Scans the store and returns its current entries.
     pub(super) fn tree(&self, store: &Store) -> Tree {
         let mut all = Vec::new();
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         walk(store.path(), DEPTH_MAX, &mut |file, kind| {
-            all.extend(entry(store, file, kind, &mut known));
+            all.extend(entry(store, file, kind, &mut cache));
             all.len() < ENTRIES_MAX
         });
-        known.retain(|file, _| file.exists());
+        cache.retain(|file, _| file.exists());
         Tree::new(store.path(), all)
     }
 }
 
-/// What a file tells of. Nothing if it is gone meanwhile.
+/// The entry that `file` describes, or `None` if the file was removed during the scan.
 fn entry(
     store: &Store,
     file: &Path,
     kind: Kind,
-    known: &mut HashMap<PathBuf, (SystemTime, u64, Entry)>,
+    cache: &mut HashMap<PathBuf, (SystemTime, u64, Entry)>,
 ) -> Option<Entry> {
-    // A run says what it is when it begins, and what it found when it ends.
+    // A run writes `test.json` when it starts and `results.json` when it ends.
     let newest = match kind {
         Kind::Run => fs::symlink_metadata(file.with_file_name("results.json")),
         Kind::Comparison | Kind::Campaign | Kind::Hunt => fs::symlink_metadata(file),
     };
-    let about = newest.or_else(|_| fs::symlink_metadata(file)).ok()?;
-    let (changed, length) = (about.modified().ok()?, about.len());
-    let folder = file.parent()?;
-    let mut entry = match known.get(file) {
-        Some((then, size, entry)) if (*then, *size) == (changed, length) => entry.clone(),
+    let metadata = newest.or_else(|_| fs::symlink_metadata(file)).ok()?;
+    let (modified, length) = (metadata.modified().ok()?, metadata.len());
+    let directory = file.parent()?;
+    let mut entry = match cache.get(file) {
+        Some((cached_time, size, entry)) if (*cached_time, *size) == (modified, length) => entry.clone(),
         _ => {
-            let entry = read(store, file, kind, changed)?;
-            known.insert(file.to_owned(), (changed, length, entry.clone()));
+            let entry = read(store, file, kind, modified)?;
+            cache.insert(file.to_owned(), (modified, length, entry.clone()));
             entry
         }
     };
-    // It may have been drawn or removed since.
-    entry.page = entry.page.filter(|page| folder.join(page).is_file());
+    // The page may have been rendered or removed since the entry was cached.
+    entry.page = entry.page.filter(|page| directory.join(page).is_file());
     Some(entry)
 }
 
-/// Tells of each file that says what something is, until told to stop. Links are not followed: what they lead to is found
-/// where it is.
-fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool) -> bool {
-    let Ok(entries) = fs::read_dir(folder) else {
+/// Calls `visit` for each file that describes an entry, until it returns false. Symlinks are not followed,
+/// because their targets in the store are visited anyway.
+fn walk(directory: &Path, depth: usize, visit: &mut impl FnMut(&Path, Kind) -> bool) -> bool {
+    let Ok(entries) = fs::read_dir(directory) else {
         return true;
     };
-    let mut folders = Vec::new();
-    let (mut is_run, mut plan, mut is_told) = (false, None, false);
+    let mut directories = Vec::new();
+    let (mut is_run, mut plan, mut has_summary) = (false, None, false);
     for entry in entries.flatten() {
         let Ok(kind) = entry.file_type() else {
             continue;
@@ -81,7 +82,7 @@ fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool)
         let name = entry.file_name();
         let name = name.to_string_lossy();
         if kind.is_dir() {
-            folders.push(entry.path());
+            directories.push(entry.path());
             continue;
         }
         let kind = match &*name {
@@ -89,7 +90,7 @@ fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool)
             "test.json" => Kind::Run,
             "comparison.json" => Kind::Comparison,
             // A hunt that found a run has become the directory of that run.
-            hunt::RECORD if !folder.join("test.json").exists() => Kind::Hunt,
+            hunt::RECORD if !directory.join("test.json").exists() => Kind::Hunt,
             PLAN => {
                 plan = Some(entry.path());
                 continue;
@@ -99,28 +100,28 @@ fn walk(folder: &Path, depth: usize, tell: &mut impl FnMut(&Path, Kind) -> bool)
             _ => continue,
         };
         is_run |= kind == Kind::Run;
-        is_told |= name == "campaign.json";
-        if !tell(&entry.path(), kind) {
+        has_summary |= name == "campaign.json";
+        if !visit(&entry.path(), kind) {
             return false;
         }
     }
-    // A campaign that goes on has no page yet.
-    if let Some(plan) = plan.filter(|_| !is_told)
-        && !tell(&plan, Kind::Campaign)
+    // A running campaign has a plan but no summary yet.
+    if let Some(plan) = plan.filter(|_| !has_summary)
+        && !visit(&plan, Kind::Campaign)
     {
         return false;
     }
     if depth == 0 {
         return true;
     }
-    let of_a_run = |folder: &PathBuf| {
-        folder
+    let is_run_subdirectory = |directory: &PathBuf| {
+        directory
             .file_name()
-            .is_some_and(|name| OF_A_RUN.iter().any(|own| name == *own))
+            .is_some_and(|name| RUN_SUBDIRECTORIES.iter().any(|own| name == *own))
     };
-    folders.sort();
-    folders
+    directories.sort();
+    directories
         .iter()
-        .filter(|folder| !is_run || !of_a_run(folder))
-        .all(|folder| walk(folder, depth - 1, tell))
+        .filter(|directory| !is_run || !is_run_subdirectory(directory))
+        .all(|directory| walk(directory, depth - 1, visit))
 }

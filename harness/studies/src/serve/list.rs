@@ -1,4 +1,4 @@
-//! The list of what is in the store, with what belongs to each folded below it.
+//! The paginated list of store entries, with their children nested below them.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
@@ -12,12 +12,13 @@ use super::pages::{encoded, href};
 use super::tree::{Hits, Tree};
 use crate::output::plural;
 
-/// How many there are on a page of the list.
-const PAGE: usize = 50;
-/// How many are listed below another one; the rest is on a page of its own.
-const BELOW: usize = 20;
+/// The number of entries per page.
+const PAGE_SIZE: usize = 50;
+/// The maximum number of children listed under an entry. A separate page lists them all.
+const CHILDREN_MAX: usize = 20;
 
-/// A page of what a search finds: of everything, or of what is below the entry in this folder. None if there is no such.
+/// Renders a page of search results among the top-level entries, or among the children of the entry in the
+/// directory `below`. Returns `None` if that directory has no entry.
 pub(super) fn page(
     store: &Store,
     tree: &Tree,
@@ -26,57 +27,57 @@ pub(super) fn page(
     below: Option<&Path>,
 ) -> Option<String> {
     let above = match below {
-        Some(folder) => Some(tree.at(folder)?),
+        Some(directory) => Some(tree.at(directory)?),
         None => None,
     };
     let hits = tree.search(query);
     let all = tree.below(above);
     let found = hits.among(all);
-    let pages = found.len().div_ceil(PAGE).max(1);
+    let pages = found.len().div_ceil(PAGE_SIZE).max(1);
     let page = page.min(pages);
-    let entries = found.iter().skip((page - 1) * PAGE).take(PAGE);
+    let entries = found.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
     let list = List {
         store: store.path().display().to_string(),
         query: query.to_owned(),
         above: above.map(|at| entry(tree.entry(at))),
-        below: below.map(|folder| encoded(folder.as_os_str().as_bytes())),
+        below: below.map(|directory| encoded(directory.as_os_str().as_bytes())),
         found: found.len() as u64,
         of: all.len() as u64,
         page: page as u64,
         pages: pages as u64,
         entries: entries
-            .map(|at| with_below(tree, &hits, query, *at, true))
+            .map(|at| with_children(tree, &hits, query, *at, true))
             .collect(),
     };
     Some(store::list_page(&list))
 }
 
-/// An entry with what is below it: told in a line, and where `is_listed`, the first of it listed as well.
-fn with_below(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bool) -> ListEntry {
+/// An entry with a one-line summary of its children. If `is_listed`, the first children are included.
+fn with_children(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bool) -> ListEntry {
     let mut listed = entry(tree.entry(at));
     let all = tree.below(Some(at));
-    // Where the search fits the entry itself, what is below it need not fit as well.
-    let is_searched = !hits.fits(at);
-    let found = match is_searched {
+    // If the entry itself matches the query, its children are not filtered.
+    let is_filtered = !hits.matches_query(at);
+    let found = match is_filtered {
         true => hits.among(all),
         false => all.to_vec(),
     };
     if found.is_empty() {
         return listed;
     }
-    let folder = encoded(tree.entry(at).folder.as_os_str().as_bytes());
-    let search = match is_searched {
+    let directory = encoded(tree.entry(at).directory.as_os_str().as_bytes());
+    let search = match is_filtered {
         true => format!("&q={}", encoded(query.as_bytes())),
         false => String::new(),
     };
-    let first = found.iter().take(if is_listed { BELOW } else { 0 });
+    let first = found.iter().take(if is_listed { CHILDREN_MAX } else { 0 });
     listed.below = Some(Below {
         summary: summary(tree, &found, all.len()),
-        href: format!("/?below={folder}{search}"),
-        is_open: is_searched,
-        is_cut: found.len() > BELOW,
+        href: format!("/?below={directory}{search}"),
+        is_open: is_filtered,
+        is_cut: found.len() > CHILDREN_MAX,
         entries: first
-            .map(|at| with_below(tree, hits, query, *at, false))
+            .map(|at| with_children(tree, hits, query, *at, false))
             .collect(),
     });
     listed
@@ -85,16 +86,16 @@ fn with_below(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bool)
 /// `3 runs: 1 with a violation, 2 passed`; `3 runs: all passed`.
 fn summary(tree: &Tree, found: &[usize], of: usize) -> String {
     let verdicts = || found.iter().map(|at| tree.entry(*at).verdict);
-    let told = [
+    let counts = [
         (Some(RunVerdict::Violation), "with a violation"),
         (Some(RunVerdict::HarnessError), "with an error"),
         (Some(RunVerdict::Unknown), "unknown"),
         (Some(RunVerdict::Pass), "passed"),
         (None, "without a verdict"),
     ];
-    let told = told.map(|(verdict, what)| (verdicts().filter(|other| *other == verdict).count(), what));
-    let told = told.iter().filter(|(count, _)| *count > 0);
-    let told: Vec<String> = told
+    let counts = counts.map(|(verdict, what)| (verdicts().filter(|other| *other == verdict).count(), what));
+    let counts = counts.iter().filter(|(count, _)| *count > 0);
+    let counts: Vec<String> = counts
         .map(|(count, what)| match *count {
             1 if found.len() == 1 => (*what).to_owned(),
             all if all == found.len() => format!("all {what}"),
@@ -105,17 +106,17 @@ fn summary(tree: &Tree, found: &[usize], of: usize) -> String {
         all if all == of => plural(of as u64, "run"),
         some => format!("{some} of {}", plural(of as u64, "run")),
     };
-    format!("{which}: {}", told.join(", "))
+    format!("{which}: {}", counts.join(", "))
 }
 
 fn entry(entry: &Entry) -> ListEntry {
     let names = entry
-        .folder
+        .directory
         .components()
         .map(|part| part.as_os_str().as_bytes().to_vec());
     let mut names: Vec<Vec<u8>> = names.collect();
     let is_run = entry.kind == Kind::Run;
-    let folder = href(&names, true);
+    let directory = href(&names, true);
     let page = entry.page.as_ref().map(|page| {
         names.push(page.as_bytes().to_vec());
         href(&names, false)
@@ -133,14 +134,14 @@ fn entry(entry: &Entry) -> ListEntry {
         } else {
             Vec::new()
         },
-        path: Path::new(".").join(&entry.folder).display().to_string(),
+        path: Path::new(".").join(&entry.directory).display().to_string(),
         page,
-        folder,
+        folder: directory,
         below: None,
     }
 }
 
-/// `20260131T030012Z` as people write it.
+/// Formats `20260131T030012Z` as `2026-01-31 03:00:12`.
 fn readable(compact: &str) -> String {
     let part = |range: std::ops::Range<usize>| compact.get(range).unwrap_or_default();
     match compact.len() {

@@ -1,17 +1,17 @@
-//! `serve`: the store in a browser, on this machine only.
+//! `serve`: an HTTP server for browsing the store, bound to the loopback interface.
 //!
-//! What runs left behind is not to be trusted: a node writes its own logs, a history may come from anywhere, and any page
-//! that a browser has open may try to reach a server on the loopback. So each request passes `request` before anything
-//! is opened, `files` opens nothing outside of the store, and `answer` says with each answer what a browser may make
-//! of it: no script but those of this version's own pages.
+//! Stored files are untrusted: nodes write their own logs, and a history can come from anywhere. Any page
+//! open in a browser can also send requests to a loopback server. Therefore `request` validates each request
+//! before a file is opened, `files` opens nothing outside the store, and `response` sets a Content Security
+//! Policy that allows only the scripts of Splitbrain's own reports.
 
-mod answer;
 mod entry;
 mod files;
 mod index;
 mod list;
 mod pages;
 mod request;
+mod response;
 mod tree;
 
 use std::convert::Infallible;
@@ -32,33 +32,33 @@ use tokio::sync::Semaphore;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use answer::Body;
 use files::Store;
 use index::Index;
+use response::Body;
 
-/// More connections at once than a browser opens; others wait.
+/// The maximum number of concurrent connections, more than a browser opens. Further clients wait.
 const CONNECTIONS_MAX: usize = 64;
-/// How long a client may take to say what it wants.
-const HEADER_PATIENCE: Duration = Duration::from_secs(10);
-/// How long a request may be, in bytes.
+/// The timeout for reading the request headers.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum size of a request, in bytes.
 const REQUEST_MAX: usize = 16 << 10;
 
-/// What answers requests.
+/// The state shared by all connections.
 struct Server {
     store: Store,
     index: Index,
     port: u16,
 }
 
-/// Shows the store until Ctrl-C.
+/// Serves the store until SIGINT or SIGTERM.
 ///
 /// # Errors
-/// [`Failure::Input`] if there is no store; [`Failure::Host`] if the port cannot be had.
+/// [`Failure::Input`] if the store does not exist; [`Failure::Host`] if the port cannot be bound.
 pub fn serve(store: PathBuf, port: u16) -> Result<Exit> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::host(format!("starting the runtime: {error}")))?;
     let exit = runtime.block_on(listen(store, port));
-    // A file that is just being read has nobody left to read it for.
+    // Do not wait for pending file reads: their connections are closed.
     runtime.shutdown_background();
     exit
 }
@@ -89,24 +89,24 @@ async fn listen(path: PathBuf, port: u16) -> Result<Exit> {
         "serving {} on this machine only; press Ctrl-C to stop",
         path.display()
     ));
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let place = Arc::clone(&places).acquire_owned();
+        let permit = Arc::clone(&permits).acquire_owned();
         let accepted = tokio::select! {
-            accepted = async { (place.await, listener.accept().await) } => accepted,
-            // Nothing is left half done: to be ended is how this command ends.
+            accepted = async { (permit.await, listener.accept().await) } => accepted,
+            // A signal is the normal way to stop the server, and there is no state to save.
             _ = interrupt.recv() => return Ok(Exit::Pass),
             _ = terminate.recv() => return Ok(Exit::Pass),
         };
         match accepted {
-            (Ok(place), Ok((stream, _))) => {
+            (Ok(permit), Ok((stream, _))) => {
                 let server = Arc::clone(&server);
                 tokio::spawn(async move {
                     server.connection(stream).await;
-                    drop(place);
+                    drop(permit);
                 });
             }
-            // A connection that broke off before it was accepted, or no descriptor left: others may yet end.
+            // The client disconnected early, or file descriptors ran out. Retry after a pause.
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
@@ -116,29 +116,29 @@ impl Server {
     async fn connection(self: Arc<Self>, stream: TcpStream) {
         let service = service_fn(move |request| {
             let server = Arc::clone(&self);
-            async move { Ok::<_, Infallible>(server.answer(request).await) }
+            async move { Ok::<_, Infallible>(server.respond(request).await) }
         });
         let served = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_PATIENCE)
+            .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(REQUEST_MAX)
             .serve_connection(TokioIo::new(stream), service);
-        // What a client breaks off or says wrongly ends its connection, and concerns nobody else.
+        // A disconnect or a malformed request ends only this connection.
         let _ = served.await;
     }
 
-    /// Answers on a thread of its own: files and folders are read there.
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    /// Handles the request on a blocking thread, because it reads files and directories.
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let is_head = request.method() == hyper::Method::HEAD;
         let (head, _) = request.into_parts();
         let server = Arc::clone(&self);
-        let answered = tokio::task::spawn_blocking(move || match request::check(&head, server.port) {
-            Ok(asked) => pages::answer(&server.store, &server.index, &asked),
-            Err(refused) => answer::refusal(&refused),
+        let task = tokio::task::spawn_blocking(move || match request::check(&head, server.port) {
+            Ok(route) => pages::respond(&server.store, &server.index, &route),
+            Err(refused) => response::rejection(&refused),
         });
-        let response = answered.await.unwrap_or_else(|_| answer::broken());
+        let response = task.await.unwrap_or_else(|_| response::internal_error());
         if is_head {
-            answer::without_body(response)
+            response::without_body(response)
         } else {
             response
         }

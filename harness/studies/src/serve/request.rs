@@ -1,4 +1,4 @@
-//! What a request asks for, if it may be asked.
+//! Validates requests and maps them to routes.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -8,54 +8,55 @@ use hyper::header::{ALLOW, HOST, HeaderName};
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
 
-/// What is asked for.
+/// The target of a valid request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Asked {
-    /// The list of what is in the store.
+pub(super) enum Route {
+    /// The list of store entries.
     List {
-        /// What is searched for.
+        /// The search query.
         query: String,
         /// The page of the list, from 1.
         page: usize,
-        /// The folder of what the list is to be below; none for all.
+        /// The directory of the entry whose children are listed, or `None` for the top level.
         below: Option<PathBuf>,
     },
-    /// A file or a folder of the store.
+    /// A file or directory in the store.
     Path {
-        /// The names on the way to it, decoded. None is empty, `.` or `..`, or has a slash or a control character in it.
+        /// The decoded path components. None is empty, `.` or `..`, or contains a slash or a control
+        /// character.
         names: Vec<Vec<u8>>,
-        /// Whether a page of another version is to be shown although its scripts are not.
+        /// Whether to serve a page from another version even though its scripts are blocked.
         without_scripts: bool,
     },
 }
 
-/// Why a request is refused.
+/// The status and reason of a rejected request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Refused {
+pub(super) struct Rejection {
     pub(super) status: StatusCode,
     pub(super) why: &'static str,
     pub(super) header: Option<(HeaderName, &'static str)>,
 }
 
-fn refused<T>(status: StatusCode, why: &'static str) -> Result<T, Refused> {
-    Err(Refused {
+fn refused<T>(status: StatusCode, why: &'static str) -> Result<T, Rejection> {
+    Err(Rejection {
         status,
         why,
         header: None,
     })
 }
 
-/// What the request asks of the server on this port.
-pub(super) fn check(head: &Parts, port: u16) -> Result<Asked, Refused> {
+/// Validates a request to the server on `port`, and returns its route.
+pub(super) fn check(head: &Parts, port: u16) -> Result<Route, Rejection> {
     if !has_our_host(head, port) {
-        // A name of somebody else's that leads to this machine (DNS rebinding) gives his scripts no way to the store.
+        // Prevents DNS rebinding, where a foreign host name resolves to this machine.
         return refused(
             StatusCode::MISDIRECTED_REQUEST,
             "This server only accepts the host names 127.0.0.1 and localhost.",
         );
     }
     if head.method != Method::GET && head.method != Method::HEAD {
-        return Err(Refused {
+        return Err(Rejection {
             status: StatusCode::METHOD_NOT_ALLOWED,
             why: "The store is read-only. Use GET or HEAD.",
             header: Some((ALLOW, "GET, HEAD")),
@@ -65,7 +66,7 @@ pub(super) fn check(head: &Parts, port: u16) -> Result<Asked, Refused> {
     match head.uri.path() {
         "/" => list(query),
         path => match path.strip_prefix("/files/") {
-            Some(path) => Ok(Asked::Path {
+            Some(path) => Ok(Route::Path {
                 names: names(path)?,
                 without_scripts: query == "without-scripts",
             }),
@@ -74,12 +75,13 @@ pub(super) fn check(head: &Parts, port: u16) -> Result<Asked, Refused> {
     }
 }
 
-/// Whether the request is meant for this server: by its one Host header, and by its target where that names a host too.
+/// Whether the request has exactly one Host header, and both it and any host in the request target name this
+/// server.
 fn has_our_host(head: &Parts, port: u16) -> bool {
     let is_ours = |host: &str| {
-        let (name, of) = host.rsplit_once(':').unwrap_or((host, "80"));
+        let (name, host_port) = host.rsplit_once(':').unwrap_or((host, "80"));
         let is_local = name == "127.0.0.1" || name.eq_ignore_ascii_case("localhost");
-        is_local && of.bytes().all(|byte| byte.is_ascii_digit()) && of.parse() == Ok(port)
+        is_local && host_port.bytes().all(|byte| byte.is_ascii_digit()) && host_port.parse() == Ok(port)
     };
     let mut hosts = head.headers.get_all(HOST).iter();
     let only = hosts.next().filter(|_| hosts.next().is_none());
@@ -87,8 +89,8 @@ fn has_our_host(head: &Parts, port: u16) -> bool {
     target && only.and_then(|host| host.to_str().ok()).is_some_and(is_ours)
 }
 
-fn list(query: &str) -> Result<Asked, Refused> {
-    let (mut wanted, mut page, mut below) = (String::new(), 1, None);
+fn list(query: &str) -> Result<Route, Rejection> {
+    let (mut search, mut page, mut below) = (String::new(), 1, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let Some(value) = decoded(&value.replace('+', " ")) else {
@@ -98,22 +100,22 @@ fn list(query: &str) -> Result<Asked, Refused> {
             );
         };
         match name {
-            "q" => wanted = String::from_utf8_lossy(&value).trim().to_owned(),
+            "q" => search = String::from_utf8_lossy(&value).trim().to_owned(),
             "page" => page = String::from_utf8_lossy(&value).parse().unwrap_or(1).max(1),
-            // It is compared with what was found, and never opened.
+            // This path is only compared with indexed entries, and never opened.
             "below" => below = Some(PathBuf::from(OsString::from_vec(value))),
             _ => {}
         }
     }
-    Ok(Asked::List {
-        query: wanted,
+    Ok(Route::List {
+        query: search,
         page,
         below,
     })
 }
 
-/// The names on a path. They are split before they are decoded, so that an encoded slash ends none.
-fn names(path: &str) -> Result<Vec<Vec<u8>>, Refused> {
+/// The components of a URL path. It is split before decoding, so an encoded slash is not a separator.
+fn names(path: &str) -> Result<Vec<Vec<u8>>, Rejection> {
     let path = path.strip_suffix('/').unwrap_or(path);
     if path.is_empty() {
         return Ok(Vec::new());
@@ -133,7 +135,7 @@ fn names(path: &str) -> Result<Vec<Vec<u8>>, Refused> {
     }
 }
 
-/// The bytes that a percent-encoded text stands for, decoded once; none if it is not encoded as it must be.
+/// Percent-decodes the text once. Returns `None` if an escape is malformed.
 fn decoded(text: &str) -> Option<Vec<u8>> {
     // The crate would leave an incomplete escape as it is.
     let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
@@ -147,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    fn asked(method: &str, target: &str, hosts: &[&str]) -> Result<Asked, StatusCode> {
+    fn route(method: &str, target: &str, hosts: &[&str]) -> Result<Route, StatusCode> {
         let mut request = Request::builder().method(method).uri(target);
         for host in hosts {
             request = request.header(HOST, *host);
@@ -157,16 +159,16 @@ mod tests {
     }
 
     fn path(target: &str) -> Result<Vec<Vec<u8>>, StatusCode> {
-        match asked("GET", target, &["localhost:8117"])? {
-            Asked::Path { names, .. } => Ok(names),
+        match route("GET", target, &["localhost:8117"])? {
+            Route::Path { names, .. } => Ok(names),
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn only_our_own_names_are_answered() {
+    fn only_loopback_host_names_are_accepted() {
         for good in ["127.0.0.1:8117", "localhost:8117", "LocalHost:8117"] {
-            assert!(asked("GET", "/", &[good]).is_ok(), "{good}");
+            assert!(route("GET", "/", &[good]).is_ok(), "{good}");
         }
         for bad in [
             "",
@@ -182,26 +184,26 @@ mod tests {
             "[::1]:8117",
         ] {
             assert_eq!(
-                asked("GET", "/", &[bad]),
+                route("GET", "/", &[bad]),
                 Err(StatusCode::MISDIRECTED_REQUEST),
                 "{bad}"
             );
         }
         for hosts in [&[][..], &["127.0.0.1:8117", "evil.example"]] {
             assert_eq!(
-                asked("GET", "/", hosts),
+                route("GET", "/", hosts),
                 Err(StatusCode::MISDIRECTED_REQUEST),
                 "{hosts:?}"
             );
         }
-        let elsewhere = asked("GET", "http://evil.example/", &["127.0.0.1:8117"]);
+        let elsewhere = route("GET", "http://evil.example/", &["127.0.0.1:8117"]);
         assert_eq!(elsewhere, Err(StatusCode::MISDIRECTED_REQUEST));
     }
 
     #[test]
-    fn nothing_is_done_but_looking() {
+    fn only_get_and_head_are_allowed() {
         for method in ["POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE"] {
-            let refused = asked(method, "/", &["localhost:8117"]);
+            let refused = route(method, "/", &["localhost:8117"]);
             assert_eq!(refused, Err(StatusCode::METHOD_NOT_ALLOWED), "{method}");
         }
     }
@@ -213,7 +215,7 @@ mod tests {
             path("/files/a%20b/c%FF/").unwrap(),
             [b"a b".to_vec(), b"c\xff".to_vec()]
         );
-        // Decoded once, and no more.
+        // Paths are decoded only once.
         assert_eq!(path("/files/%252e%252e").unwrap(), [b"%2e%2e".to_vec()]);
         for bad in [
             "/files/..",
@@ -236,20 +238,20 @@ mod tests {
         ] {
             assert_eq!(path(bad), Err(StatusCode::BAD_REQUEST), "{bad}");
         }
-        for nothing in ["/file", "/files", "/../etc/passwd", "/etc/passwd", "/files.txt"] {
+        for unknown in ["/file", "/files", "/../etc/passwd", "/etc/passwd", "/files.txt"] {
             assert_eq!(
-                asked("GET", nothing, &["localhost:8117"]),
+                route("GET", unknown, &["localhost:8117"]),
                 Err(StatusCode::NOT_FOUND),
-                "{nothing}"
+                "{unknown}"
             );
         }
     }
 
     #[test]
     fn a_search_is_decoded() {
-        let list = |target| asked("GET", target, &["localhost:8117"]);
+        let list = |target| route("GET", target, &["localhost:8117"]);
         let expected = |query: &str, page| {
-            Ok(Asked::List {
+            Ok(Route::List {
                 query: query.to_owned(),
                 page,
                 below: None,
@@ -258,7 +260,7 @@ mod tests {
         assert_eq!(list("/?q=stale+read%3C&page=3"), expected("stale read<", 3));
         assert_eq!(list("/?page=-1&q=%ff"), expected("\u{fffd}", 1));
         assert_eq!(list("/?q=%"), Err(StatusCode::BAD_REQUEST));
-        let below = Asked::List {
+        let below = Route::List {
             query: String::new(),
             page: 1,
             below: Some("a b/1".into()),

@@ -1,5 +1,5 @@
-//! What is in the store as people look for it: the runs of a comparison or a campaign below it, and below a run those that
-//! repeat it, and what was made of it by making it smaller.
+//! Arranges store entries as a tree. Runs are children of their comparison or campaign, and reproductions and
+//! shrunk runs are children of the original run.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -7,46 +7,46 @@ use std::path::{Path, PathBuf};
 
 use super::entry::{Entry, Kind};
 
-/// Everything in the store, each below what it belongs to.
+/// All entries of the store. Entries are identified by their index.
 pub(super) struct Tree {
     entries: Vec<Entry>,
-    /// What each is below.
-    above: Vec<Option<usize>>,
-    /// What is directly below each, the worst first.
+    /// The parent of each entry.
+    parents: Vec<Option<usize>>,
+    /// The children of each entry, worst verdict first.
     below: Vec<Vec<usize>>,
-    /// What belongs to nothing else, the newest first.
+    /// The entries without a parent, newest first.
     top: Vec<usize>,
 }
 
-/// What a search found.
+/// The result of a search.
 pub(super) struct Hits {
-    /// For each entry, whether the search fits itself.
+    /// For each entry, whether it matches the query.
     itself: Vec<bool>,
-    /// The same for itself or anything below it.
+    /// For each entry, whether it or a descendant matches the query.
     within: Vec<bool>,
 }
 
 impl Tree {
     pub(super) fn new(store: &Path, entries: Vec<Entry>) -> Self {
-        let above = above(store, &entries);
+        let parents = parents(store, &entries);
         let (mut below, mut top) = (vec![Vec::new(); entries.len()], Vec::new());
-        for (at, above) in above.iter().enumerate() {
-            match above {
-                Some(above) => below[*above].push(at),
+        for (at, parent) in parents.iter().enumerate() {
+            match parent {
+                Some(parent) => below[*parent].push(at),
                 None => top.push(at),
             }
         }
-        top.sort_by_key(|at| Reverse((&entries[*at].time, &entries[*at].folder)));
+        top.sort_by_key(|at| Reverse((&entries[*at].time, &entries[*at].directory)));
         for below in &mut below {
-            // Then in the order in which they were run.
+            // Entries with the same verdict are in chronological order.
             below.sort_by_key(|at| {
                 let entry = &entries[*at];
-                (Reverse(entry.verdict), &entry.time, &entry.folder)
+                (Reverse(entry.verdict), &entry.time, &entry.directory)
             });
         }
         Self {
             entries,
-            above,
+            parents,
             below,
             top,
         }
@@ -56,28 +56,32 @@ impl Tree {
         &self.entries[at]
     }
 
-    /// What is in this folder of the store, and may have runs below it.
-    pub(super) fn at(&self, folder: &Path) -> Option<usize> {
-        let is_there = |entry: &Entry| entry.folder == folder && !entry.is_of_nights;
+    /// The entry in this directory, excluding summaries of several nightly runs.
+    pub(super) fn at(&self, directory: &Path) -> Option<usize> {
+        let is_there = |entry: &Entry| entry.directory == directory && !entry.is_multi_run_summary;
         self.entries.iter().position(is_there)
     }
 
-    /// What is directly below an entry, or below none.
+    /// The children of an entry, or the top-level entries for `None`.
     pub(super) fn below(&self, at: Option<usize>) -> &[usize] {
         at.map_or(&self.top, |at| &self.below[at])
     }
 
-    /// What all words of a query are said of.
+    /// Finds the entries that contain every word of the query.
     pub(super) fn search(&self, query: &str) -> Hits {
         let query = query.to_lowercase();
         let words: Vec<&str> = query.split_whitespace().collect();
-        let itself: Vec<bool> = self.entries.iter().map(|entry| entry.fits(&words)).collect();
+        let itself: Vec<bool> = self
+            .entries
+            .iter()
+            .map(|entry| entry.matches_query(&words))
+            .collect();
         let mut within = vec![false; itself.len()];
         for at in (0..itself.len()).filter(|at| itself[*at]) {
             let mut next = Some(at);
             while let Some(at) = next.filter(|at| !within[*at]) {
                 within[at] = true;
-                next = self.above[at];
+                next = self.parents[at];
             }
         }
         Hits { itself, within }
@@ -85,65 +89,68 @@ impl Tree {
 }
 
 impl Hits {
-    /// Whether the search fits an entry itself.
-    pub(super) fn fits(&self, at: usize) -> bool {
+    /// Whether the entry itself matches the query.
+    pub(super) fn matches_query(&self, at: usize) -> bool {
         self.itself[at]
     }
 
-    /// Those of `entries` that the search fits, or that have something below them that it fits.
+    /// The subset of `entries` that match the query or have a matching descendant.
     pub(super) fn among(&self, entries: &[usize]) -> Vec<usize> {
         entries.iter().copied().filter(|at| self.within[*at]).collect()
     }
 }
 
-/// What each entry belongs to.
-fn above(store: &Path, entries: &[Entry]) -> Vec<Option<usize>> {
-    // Nights of a campaign may lie beside each other, and own nothing.
+/// Finds the parent of each entry.
+fn parents(store: &Path, entries: &[Entry]) -> Vec<Option<usize>> {
+    // Summaries of several nightly runs can share a directory, and have no children.
     let owners = entries
         .iter()
         .enumerate()
-        .filter(|(_, entry)| !entry.is_of_nights);
-    let owners: HashMap<&Path, usize> = owners.map(|(at, entry)| (entry.folder.as_path(), at)).collect();
+        .filter(|(_, entry)| !entry.is_multi_run_summary);
+    let owners: HashMap<&Path, usize> = owners
+        .map(|(at, entry)| (entry.directory.as_path(), at))
+        .collect();
     let root = store.canonicalize().unwrap_or_else(|_| store.to_owned());
-    let mut above = vec![None; entries.len()];
+    let mut parents = vec![None; entries.len()];
     for (at, entry) in entries.iter().enumerate() {
-        let mut folders = entry.folder.ancestors().skip(1);
-        let around = folders.find_map(|folder| {
-            let owner = *owners.get(folder)?;
-            entries[owner].owns(&entry.folder).then_some(owner)
+        let mut directories = entry.directory.ancestors().skip(1);
+        let enclosing = directories.find_map(|directory| {
+            let owner = *owners.get(directory)?;
+            entries[owner].owns(&entry.directory).then_some(owner)
         });
         let sources = sources(&root, entry);
         let source = sources
             .iter()
-            .find_map(|folder| owners.get(folder.as_path()).copied());
+            .find_map(|directory| owners.get(directory.as_path()).copied());
         let source = source.filter(|source| entries[*source].kind == Kind::Run);
-        // What a file says may be wrong, and lead round in a circle.
-        above[at] = source
-            .filter(|source| !is_within(&above, *source, at))
-            .or(around.filter(|around| !is_within(&above, *around, at)));
+        // Recorded paths can be wrong, so reject a parent that would create a cycle.
+        parents[at] = source
+            .filter(|source| !is_within(&parents, *source, at))
+            .or(enclosing.filter(|enclosing| !is_within(&parents, *enclosing, at)));
     }
-    above
+    parents
 }
 
-/// Whether an entry is another one, or somewhere below it.
-fn is_within(above: &[Option<usize>], at: usize, other: usize) -> bool {
-    std::iter::successors(Some(at), |at| above[*at]).any(|at| at == other)
+/// Whether `at` is `other` or one of its descendants.
+fn is_within(parents: &[Option<usize>], at: usize, other: usize) -> bool {
+    std::iter::successors(Some(at), |at| parents[*at]).any(|at| at == other)
 }
 
-/// Where the run may be that an entry was made from: in the same store, wherever that was moved to, or where it was then.
+/// Candidate directories of the run that an entry was shrunk from: the recorded path, and the same run name
+/// in the current store, in case the store was moved.
 fn sources(root: &Path, entry: &Entry) -> Vec<PathBuf> {
     let Some(from) = &entry.shrunk_from else {
         return Vec::new();
     };
     // <store>/<name>/<run>
-    let own = entry.folder.parent().and_then(Path::parent);
+    let own = entry.directory.parent().and_then(Path::parent);
     let mut names = from.iter().rev();
-    let beside = match (own, names.next(), names.next()) {
+    let relocated = match (own, names.next(), names.next()) {
         (Some(own), Some(run), Some(name)) => Some(own.join(name).join(run)),
         _ => None,
     };
-    let then = from.strip_prefix(root).ok().map(Path::to_owned);
-    then.into_iter().chain(beside).collect()
+    let recorded = from.strip_prefix(root).ok().map(Path::to_owned);
+    recorded.into_iter().chain(relocated).collect()
 }
 
 #[cfg(test)]
@@ -153,29 +160,31 @@ mod tests {
     use super::super::entry::blank;
     use super::*;
 
-    fn entry(kind: Kind, folder: &str, time: &str) -> Entry {
-        let mut entry = blank(kind, folder.to_owned());
-        entry.folder = PathBuf::from(folder);
+    fn entry(kind: Kind, directory: &str, time: &str) -> Entry {
+        let mut entry = blank(kind, directory.to_owned());
+        entry.directory = PathBuf::from(directory);
         entry.time = time.to_owned();
         entry.verdict = Some(RunVerdict::Pass);
         entry
     }
 
-    /// The folders below one, or below none.
-    fn below<'a>(tree: &'a Tree, folder: Option<&str>) -> Vec<&'a str> {
-        let at = folder.map(|folder| tree.at(Path::new(folder)).unwrap());
+    /// The directories of an entry's children, or of the top-level entries for `None`.
+    fn below<'a>(tree: &'a Tree, directory: Option<&str>) -> Vec<&'a str> {
+        let at = directory.map(|directory| tree.at(Path::new(directory)).unwrap());
         let below = tree.below(at).iter();
-        below.map(|at| tree.entry(*at).folder.to_str().unwrap()).collect()
+        below
+            .map(|at| tree.entry(*at).directory.to_str().unwrap())
+            .collect()
     }
 
     #[test]
-    fn runs_are_below_what_they_belong_to() {
+    fn runs_are_nested_under_their_parents() {
         let mut small = entry(Kind::Run, "r-shrunk/4", "4");
         small.shrunk_from = Some("/moved/since/r/1".into());
-        let mut broken = entry(Kind::Run, "c/2/runs/raft/3", "3");
-        broken.verdict = Some(RunVerdict::Violation);
-        let mut nights = entry(Kind::Campaign, "", "9");
-        nights.is_of_nights = true;
+        let mut failed = entry(Kind::Run, "c/2/runs/raft/3", "3");
+        failed.verdict = Some(RunVerdict::Violation);
+        let mut summary = entry(Kind::Campaign, "", "9");
+        summary.is_multi_run_summary = true;
         let tree = Tree::new(
             Path::new("/store"),
             vec![
@@ -184,11 +193,11 @@ mod tests {
                 small,
                 entry(Kind::Comparison, "c/2", "2"),
                 entry(Kind::Run, "c/2/runs/zab/2", "2"),
-                broken,
+                failed,
                 entry(Kind::Campaign, "night", "6"),
                 entry(Kind::Run, "night/runs/0a/raft/6", "6"),
                 entry(Kind::Run, "night/beside/7", "7"),
-                nights,
+                summary,
                 entry(Kind::Run, "runs/8", "8"),
             ],
         );
@@ -202,9 +211,9 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_lost_in_a_circle() {
-        let from = |folder: &str, source: &str| {
-            let mut entry = entry(Kind::Run, folder, "1");
+    fn a_cycle_of_parents_hides_no_entry() {
+        let from = |directory: &str, source: &str| {
+            let mut entry = entry(Kind::Run, directory, "1");
             entry.shrunk_from = Some(Path::new("/store").join(source));
             entry
         };
