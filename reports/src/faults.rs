@@ -1,10 +1,10 @@
-//! When which fault was in force: the bands that shade the timeline and the plots.
+//! The intervals in which faults were active, which shade the timeline and the plots.
 
 use std::collections::BTreeMap;
 
 use crate::results::{NemesisEvent, RunResults};
 
-/// A fault with the time that it was in force.
+/// A fault and the interval in which it was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Band {
     pub(crate) id: u32,
@@ -27,8 +27,8 @@ pub(crate) fn time_ns(event: &NemesisEvent) -> u64 {
     }
 }
 
-/// The faults by their start. The results know best; faults that only the nemesis' own log knows (of a run that
-/// broke off before it was judged) are added from there.
+/// The faults, ordered by start time. The results take precedence. The nemesis log supplies the faults of a
+/// run that ended before it was checked.
 pub(crate) fn bands(results: &RunResults, nemesis: &[NemesisEvent]) -> Vec<Band> {
     let mut by_id = BTreeMap::new();
     for event in nemesis {
@@ -76,7 +76,7 @@ pub(crate) fn bands(results: &RunResults, nemesis: &[NemesisEvent]) -> Vec<Band>
     bands
 }
 
-/// A node's role over a stretch of time.
+/// A node's role during an interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RoleSpan {
     pub(crate) start_ns: u64,
@@ -85,7 +85,7 @@ pub(crate) struct RoleSpan {
     pub(crate) term: u64,
 }
 
-/// What stands in place of a role where a node does not tell.
+/// The role of a node that does not report one.
 const NO_ROLE: &str = "unknown";
 
 /// The roles of each node over time, as far as they are known, the nodes of the results first and in their order.
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_a_node_does_not_tell_its_role_only_its_troubles_are_shown() {
+    fn unknown_roles_are_omitted() {
         let seen = |time, role: &str| NemesisEvent::Node {
             time,
             node: "n1".into(),

@@ -2,13 +2,14 @@
 //!
 //! This crate is internal to Splitbrain: its API can change in any release.
 //!
-//! This crate reads results and draws them; it decides nothing. A [`RunData`] borrows what a run left behind, and
-//! [`render_run`] turns it into one HTML file that needs no network and admits no script but its own, while [`plot_run`]
-//! draws the same figures as files of their own. [`check_page`] does the same for a history that was only checked,
-//! [`comparison::comparison_page`] for a comparison and [`campaign::Dashboard::page`] for all nights of a campaign.
+//! This crate renders results and does not compute verdicts. A [`RunData`] borrows the output of a run, and
+//! [`render_run`] turns it into one HTML file that needs no network and allows only its own scripts.
+//! [`plot_run`] renders the same plots as separate files. [`check_page`] renders a checked history,
+//! [`comparison::comparison_page`] a comparison, and [`campaign::Dashboard::page`] the nightly runs of a
+//! campaign.
 //!
-//! Whatever comes from a node, a history or a file is data here, never markup: the templates escape, the timeline's
-//! data travel as JSON and as base64, and the scripts write text nodes only.
+//! Text from a node, a history or a file is never treated as markup: the templates escape it, timeline data
+//! is embedded as JSON and base64, and the scripts create only text nodes.
 
 pub mod assertions;
 pub mod assessment;

@@ -1,4 +1,4 @@
-//! The run page: results turned into the words and figures of the templates.
+//! Converts the results of a run into the values that its templates display.
 
 use askama::Template;
 use serde::Serialize;
@@ -69,9 +69,9 @@ struct RunPage<'a> {
     mutant: &'a str,
     facts: Vec<Fact>,
     claims: Vec<ClaimRow<'a>>,
-    /// Whether Δ and k are told of any of them.
+    /// Whether any claim has values for Δ and k.
     has_atomicity: bool,
-    /// Whether anybody could tell how stale reads were: of registers alone.
+    /// Whether staleness was measured, which is possible only for registers.
     has_staleness: bool,
     counterexample: Option<CounterexampleView<'a>>,
     timeline_json: String,
@@ -86,7 +86,8 @@ struct RunPage<'a> {
     proven: usize,
 }
 
-/// The page of a run whose nodes ended before clients could ask them: their last words, and no tables of nothing.
+/// The page of a run whose nodes exited before any op. It shows their last log lines and omits the empty
+/// tables.
 fn ended_page(report: &RunData<'_>) -> String {
     let results = report.results;
     let page = EndedPage {
@@ -121,7 +122,7 @@ fn proven(results: &RunResults) -> usize {
     results.faults.iter().filter(|fault| fault.took_effect()).count()
 }
 
-/// A verdict with its glyph, since colour alone does not reach everybody.
+/// A verdict with a glyph, so that it does not depend on color alone.
 #[derive(Clone, Copy)]
 pub(crate) struct Badge {
     pub(crate) class: &'static str,
@@ -129,7 +130,7 @@ pub(crate) struct Badge {
     pub(crate) text: &'static str,
 }
 
-/// The verdict of a run, or that there is none because the user's own system ended.
+/// The verdict of a run, or the error of the tested system that prevented one.
 fn badge(results: &RunResults) -> Badge {
     results
         .error_of_system()
@@ -285,7 +286,7 @@ fn facts(results: &RunResults) -> Vec<Fact> {
     facts
 }
 
-/// A latency, unless there was no op to take it of.
+/// Formats a latency, or a dash if there were no ops.
 pub(crate) fn latency(ms: f64, ops: u64) -> String {
     if ops == 0 { "–".into() } else { duration_ms(ms) }
 }
@@ -301,7 +302,7 @@ struct ClaimRow<'a> {
     worst: String,
     p99: String,
     latency: [String; 2],
-    /// Reads of values from the future or from nowhere, in words; empty when there were none.
+    /// The counts of future and phantom reads as text. Empty if there were none.
     impossible: String,
     /// Δ and k, in words; empty where no read was stale.
     atomicity: String,
@@ -354,7 +355,7 @@ impl<'a> ClaimRow<'a> {
                 duration_ms(staleness.ms_behind_p99),
                 versions(staleness.versions_behind_p99)
             ),
-            // Every answer takes some time.
+            // A latency of 0 means that there were no reads.
             latency: [claim.read_latency_ms.p50, claim.read_latency_ms.p99]
                 .map(|ms| latency(ms, u64::from(ms > 0.0))),
             impossible: impossible.join(", "),
@@ -396,7 +397,7 @@ pub(crate) struct PlotView {
     pub(crate) name: &'static str,
     pub(crate) title: &'static str,
     pub(crate) caption: String,
-    /// Empty when there was nothing to draw.
+    /// Empty if there is no data to plot.
     pub(crate) svg: String,
 }
 
@@ -445,7 +446,7 @@ pub(crate) fn json_for_script(data: &impl Serialize) -> String {
         .replace('&', "\\u0026")
 }
 
-/// A path from the page's folder as a reference: nothing in it can lead to another scheme or host.
+/// Encodes a path relative to the page as a URL that cannot name another scheme or host.
 pub(crate) fn href(path: &str) -> String {
     let mut out = String::from("./");
     for byte in path.trim_start_matches('/').bytes() {
@@ -463,7 +464,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn links_stay_beside_the_page() {
+    fn links_are_always_relative() {
         assert_eq!(
             href("runs/raft-a-3n/x-1/report.html"),
             "./runs/raft-a-3n/x-1/report.html"

@@ -1,4 +1,4 @@
-//! What a page is made from.
+//! The input data of a run's report.
 
 use splitbrain_checker::history::{History, OpIndex};
 
@@ -25,7 +25,7 @@ impl ReadStaleness {
     }
 }
 
-/// Everything that a run left behind, as the page needs it.
+/// The output of a run that its report needs.
 #[derive(Clone, Copy, Debug)]
 pub struct RunData<'a> {
     /// The run's name, `raft-registers-partition`.
@@ -38,16 +38,16 @@ pub struct RunData<'a> {
     pub results: &'a RunResults,
     /// The ops.
     pub history: &'a History,
-    /// What each of them is, in words; none where they are ops of registers, which say it themselves.
+    /// A description of each op. Empty for register ops, whose text is derived from the history.
     pub texts: &'a [String],
-    /// What the nemesis did, and the roles that the nodes were seen in.
+    /// The nemesis events, including the observed roles of the nodes.
     pub nemesis: &'a [NemesisEvent],
     /// The messages to draw, for a Maelstrom program.
     pub diagram: Option<&'a Diagram>,
-    /// Staleness of the reads that were judged. Reads that were not stale may be left out.
+    /// Staleness of the checked reads. Reads that were not stale may be omitted.
     pub staleness: &'a [ReadStaleness],
-    /// Client threads. A retired process `p` goes on as `p + concurrency`, so this says which processes share a
-    /// lane. 0 gives each process its own lane.
+    /// The number of client threads. A retired process `p` is replaced by `p + concurrency`, which shares its
+    /// lane. With 0, each process has its own lane.
     pub concurrency: u64,
     /// The configuration of the run, name and value, in the order to be shown.
     pub configuration: &'a [(String, String)],
@@ -83,7 +83,7 @@ impl<'a> RunData<'a> {
     }
 }
 
-/// The stretch of the history's clock that a page covers, in nanoseconds.
+/// The interval of the history's clock that a page covers, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub(crate) start_ns: u64,
@@ -111,7 +111,8 @@ impl Span {
     }
 }
 
-/// The report of a run of `ops` ops that were not all in memory at once has those whose index is a multiple of this, and some others.
+/// The sampling interval for a run of `ops` ops whose history was not held in memory. Its report includes
+/// every op whose index is a multiple of the interval, and some others.
 #[must_use]
 pub fn sample_step(ops: u64) -> u32 {
     const SAMPLE_OPS: u64 = 32_000;
@@ -147,8 +148,8 @@ impl RunData<'_> {
             .map_or(1, |index| if index.0.is_multiple_of(step) { step } else { 0 })
     }
 
-    /// The span of everything on the page. It begins at the clock's own zero, so that times agree with the files of
-    /// the run, unless that zero is further away than an hour and the run's length (a history with absolute times).
+    /// The interval that the page covers. It starts at 0, so that times match the run's files, unless the
+    /// first event is later than both an hour and the run's length, as with absolute timestamps.
     pub(crate) fn span(&self) -> Span {
         let ops = self
             .history

@@ -10,18 +10,18 @@ use crate::assessment::Assessment;
 use crate::messages::MessageStats;
 pub use crate::nemesis_event::NemesisEvent;
 
-/// The verdict of a whole run. In ascending order of precedence: a later one outranks the earlier.
+/// The verdict of a run, in ascending order of precedence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RunVerdict {
-    /// Every claim held, and enough was at stake to say so.
+    /// Every claim held, and the run had enough evidence to pass.
     Pass,
-    /// A budget was spent, or too little was tested.
+    /// A limit was exceeded, or too little was tested.
     #[default]
     Unknown,
     /// The harness or the host failed.
     HarnessError,
-    /// A claim was broken.
+    /// A claim was violated.
     Violation,
 }
 
@@ -31,9 +31,9 @@ pub enum RunVerdict {
 pub enum ClaimVerdict {
     /// The claim held.
     Valid,
-    /// The claim was broken.
+    /// The claim was violated.
     Invalid,
-    /// Nobody can tell.
+    /// The check was inconclusive.
     Unknown,
 }
 
@@ -46,7 +46,7 @@ pub struct OpCounts {
     pub ok: u64,
     /// Definitely did not happen.
     pub fail: u64,
-    /// Unknown.
+    /// Indeterminate: may or may not have happened.
     pub info: u64,
     /// Reads among `ok`.
     pub ok_reads: u64,
@@ -65,7 +65,7 @@ pub struct LatencyMs {
     pub p50: f64,
     /// 99th percentile.
     pub p99: f64,
-    /// Greatest.
+    /// Maximum.
     pub max: f64,
 }
 
@@ -78,14 +78,14 @@ pub struct StableLatencyMs {
     pub p95: f64,
     /// 99th percentile.
     pub p99: f64,
-    /// Greatest.
+    /// Maximum.
     pub max: f64,
 }
 
 /// How stale the reads of one read mode were. All are provable lower bounds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct StalenessFigures {
-    /// Ok reads judged.
+    /// The number of `ok` reads that were checked.
     pub reads: u64,
     /// Reads that were provably stale.
     pub stale_reads: u64,
@@ -101,16 +101,17 @@ pub struct StalenessFigures {
     pub ms_behind_p99: f64,
     /// Reads of a value whose write was invoked after they returned.
     pub future_reads: u64,
-    /// Reads of a value that nobody wrote.
+    /// Reads of a value that was never written.
     pub phantom_reads: u64,
-    /// Δ-atomicity: by how many milliseconds reads must be taken to have begun earlier, at least, for all to be
-    /// linearizable; none where no Δ makes them so, or it was not measured.
+    /// Δ-atomicity: the minimum time, in milliseconds, by which the invocations of reads must be moved back
+    /// to make the history linearizable. `None` if no Δ suffices, or it was not measured.
     #[serde(default)]
     pub delta_ms: Option<f64>,
-    /// k-atomicity: every read returned one of the last k values, and k is at least this; none as above.
+    /// k-atomicity: a lower bound on the k for which every read returned one of the last k values. `None` if
+    /// no k suffices, or it was not measured.
     #[serde(default)]
     pub k_at_least: Option<u64>,
-    /// The same for a k that certainly suffices.
+    /// An upper bound on that k.
     #[serde(default)]
     pub k_at_most: Option<u64>,
 }
@@ -118,7 +119,7 @@ pub struct StalenessFigures {
 /// Separates the names of the read modes in a claim that they violate only together.
 pub const JOINT: &str = " + ";
 
-/// One read mode, judged against its claim.
+/// The result of checking one read mode against its claim.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Claim {
     /// The system, `raft`.
@@ -127,7 +128,7 @@ pub struct Claim {
     pub read_mode: String,
     /// The consistency model claimed, `linearizable`.
     pub claim: String,
-    /// Whether the user set another claim than the mode's own.
+    /// Whether the user overrode the read mode's default claim.
     pub claim_overridden: bool,
     /// The claim in prose, with its conditions.
     pub promise: String,
@@ -138,13 +139,14 @@ pub struct Claim {
     /// Whether the verdict is unknown only because too few operations were checked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_operations: bool,
-    /// The kind of violation where it is broken, as `check` names it: `stale-read`.
+    /// The anomaly, if the claim is violated, as `check` names it: `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
-    /// What those of [`Self::shown_by`] have in common with others that show the same: `write a > write b > read a`.
+    /// The pattern of the ops in [`Self::shown_by`], which groups equivalent violations: `write a > write b >
+    /// read a`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<String>,
-    /// The ops of the smallest history that breaks it. Those of one claim are the run's counterexample as well.
+    /// The ops of the smallest violating history. For one claim, they are also the run's counterexample.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shown_by: Vec<CounterexampleOp>,
     /// The strongest model that the sub-history satisfied, if any; of transactions, the strongest isolation levels, with commas
@@ -156,7 +158,7 @@ pub struct Claim {
     pub read_latency_ms: LatencyMs,
 }
 
-/// One fault of the schedule and what shows that it took effect.
+/// A scheduled fault and the evidence that it took effect.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {
     /// Its number in the schedule, from 0.
@@ -165,17 +167,17 @@ pub struct FaultRecord {
     pub kind: String,
     /// The variant: `isolated-leader`, `majority`.
     pub variant: String,
-    /// The nodes struck.
+    /// The target nodes.
     pub nodes: Vec<String>,
-    /// When it was asked for, nanoseconds on the history's clock: nothing of it was in force before.
+    /// When injection began, in nanoseconds on the history's clock. The fault had no effect before then.
     #[serde(default)]
     pub start_asked_ns: Option<u64>,
-    /// When all of it was in force.
+    /// When injection completed.
     pub start_ns: u64,
-    /// When its healing began: until then all of it was in force.
+    /// When healing began. The fault was fully active until then.
     #[serde(default)]
     pub stop_asked_ns: Option<u64>,
-    /// When the last of it was healed.
+    /// When healing completed.
     pub stop_ns: Option<u64>,
     /// Whether its injection and its healing were confirmed.
     pub proven: bool,
@@ -211,15 +213,15 @@ impl FaultRecord {
         self.proven && self.no_effect.is_none()
     }
 
-    /// The time in which certainly all of it was in force, on the history's clock. One that was never healed lasts for
-    /// ever.
+    /// The interval in which the fault was certainly fully active, on the history's clock. It is unbounded if
+    /// the fault was never healed.
     #[must_use]
     pub fn in_force_ns(&self) -> Range<u64> {
         let stop_ns = self.stop_asked_ns.or(self.stop_ns);
         self.start_ns..stop_ns.unwrap_or(u64::MAX)
     }
 
-    /// The time outside of which certainly nothing of it was in force.
+    /// The interval in which the fault may have been at least partly active.
     #[must_use]
     pub fn felt_ns(&self) -> Range<u64> {
         self.start_asked_ns.unwrap_or(self.start_ns)..self.stop_ns.unwrap_or(u64::MAX)
@@ -231,14 +233,14 @@ impl FaultRecord {
 pub struct CounterexampleOp {
     /// The op's index in the history.
     pub index: u64,
-    /// The process; 0 where it has another name than such a number.
+    /// The process, or 0 if its name is not a number.
     pub process: u64,
-    /// The name of the process, where it is no such number.
+    /// The name of the process, if it is not a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process_name: Option<String>,
     /// The op in prose: `write 7`, `read -> 4`, `cas 4 -> 9`; or as it was recorded.
     pub text: String,
-    /// The same for people, where `text` is long: only what tells.
+    /// An abbreviation of `text`, if that is long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_short: Option<String>,
     /// `ok`, `fail` or `info`.
@@ -249,21 +251,22 @@ pub struct CounterexampleOp {
     pub end_ns: Option<u64>,
     /// Whether this is the op that cannot be explained.
     pub culprit: bool,
-    /// How the op counts for less than was recorded, where it does: a counterexample of fewer demands is one as well.
+    /// How the recorded op was weakened, if it was. A violation under weaker constraints is also one of the
+    /// original history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts_as: Option<String>,
 }
 
-/// The smallest sub-history found that breaks the claim.
+/// The smallest sub-history found that violates the claim.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Counterexample {
-    /// The read mode whose claim it breaks.
+    /// The read mode whose claim is violated.
     pub read_mode: String,
-    /// The model that it breaks.
+    /// The violated model.
     pub model: String,
-    /// The key; 0 where it is no such number.
+    /// The key, or 0 if it is not a number.
     pub key: u64,
-    /// The key as it stands in the history, where it is no such number; empty where the ops name none.
+    /// The key as recorded in the history, if it is not a number. Empty if the ops have no key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_name: Option<String>,
     /// Whether the history has no times, so that `start_ns` and `end_ns` of the ops are the numbers of events.
@@ -273,10 +276,10 @@ pub struct Counterexample {
     pub reason: String,
     /// The ops, by invocation.
     pub ops: Vec<CounterexampleOp>,
-    /// Who gave the answer that cannot be explained, and who the one that it contradicts, as far as the run tells.
+    /// The nodes that served the anomalous op and the op that it contradicts, if they are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub answered: Vec<Answered>,
-    /// The transactions of which each must come before the next, and the last before the first; empty where no cycle shows it.
+    /// The transactions of the dependency cycle, in order. Empty if the violation is not a cycle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cycle: Vec<CycleStep>,
 }
@@ -290,7 +293,7 @@ pub struct CycleStep {
     pub dependency: String,
 }
 
-/// The node that answered an op, and in what state it was then. What is not known for certain is left out.
+/// The node that served an op, and its state at that time. Uncertain details are omitted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Answered {
     /// The op, by its index in the history.
@@ -303,14 +306,14 @@ pub struct Answered {
     /// Its term or epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
-    /// The faults that were in force at this node.
+    /// The faults that were active at this node.
     #[serde(default)]
     pub faults: Vec<FaultInForce>,
-    /// All of it in a sentence, without its full stop: `n2, cut off and still leading term 1, answered 7336`.
+    /// A summary without a final period: `n2, cut off and still leading term 1, answered 7336`.
     pub text: String,
 }
 
-/// A fault in force at a node.
+/// A fault that is active at a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultInForce {
     /// [`FaultRecord::id`].
@@ -322,7 +325,7 @@ pub struct FaultInForce {
 }
 
 impl Counterexample {
-    /// Who answered, in sentences; empty where that is not known.
+    /// Sentences that describe the responding nodes. Empty if they are unknown.
     #[must_use]
     pub fn who_answered(&self) -> String {
         // Node names keep their case.
@@ -336,7 +339,7 @@ impl Counterexample {
         sentences.collect::<Vec<_>>().join(" ")
     }
 
-    /// The key as it stands in the history; `None` where the ops name none.
+    /// The key as recorded in the history, or `None` if the ops have no key.
     #[must_use]
     pub fn shown_key(&self) -> Option<String> {
         match self.key_name.as_deref() {
@@ -348,20 +351,20 @@ impl Counterexample {
 }
 
 impl CounterexampleOp {
-    /// When it returned; `None` where that was never known. An op that only counts as of unknown outcome did return.
+    /// The completion time, or `None` if it is unknown. An op that was only weakened to `info` still has one.
     #[must_use]
     pub fn returned_ns(&self) -> Option<u64> {
         self.end_ns
             .filter(|_| self.outcome != "info" || self.counts_as.is_some())
     }
 
-    /// The op as people read it.
+    /// The text to display for the op.
     #[must_use]
     pub fn shown(&self) -> &str {
         self.in_short.as_deref().unwrap_or(&self.text)
     }
 
-    /// The process by its name.
+    /// The display name of the process.
     #[must_use]
     pub fn shown_process(&self) -> String {
         (self.process_name.clone()).unwrap_or_else(|| self.process.to_string())
@@ -380,20 +383,20 @@ pub struct RunResults {
     pub assessment: Assessment,
     /// The seed of the run.
     pub seed: u64,
-    /// The command that runs it again.
+    /// The command that repeats the run.
     pub command: String,
     /// The system, `raft`.
     pub system: String,
-    /// The version that its program says it is, of a system that is not a part of this program.
+    /// The version that an external system reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_version: Option<String>,
     /// The build that was tested, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<crate::build::Build>,
-    /// The system's word for the number by which it counts its leaders: `term` or `epoch`.
+    /// The system's name for a period of leadership: `term` or `epoch`.
     #[serde(default = "term")]
     pub era: String,
-    /// The planted bug, if any.
+    /// The mutant, if any.
     pub mutant: Option<String>,
     /// The nodes' names: the voters', then the observers'.
     pub nodes: Vec<String>,
@@ -403,12 +406,12 @@ pub struct RunResults {
     /// The groups of the cluster, if it has several. `observers` counts the nodes of all but the first that are among `nodes`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupRecord>,
-    /// How many nodes more ran, which belonged to the cluster only once a fault let them join it.
+    /// The number of spare nodes, which join the cluster only through a membership fault.
     #[serde(default, skip_serializing_if = "is_none")]
     pub spares: usize,
     /// The time from the start of the first node to the first ok op, milliseconds.
     pub first_ok_ms: Option<f64>,
-    /// How long it took to end all nodes, milliseconds.
+    /// The time to stop all nodes, in milliseconds.
     #[serde(default)]
     pub teardown_ms: Option<f64>,
     /// How long load ran, seconds.
@@ -420,9 +423,9 @@ pub struct RunResults {
     pub ops: OpCounts,
     /// Latency of all ok ops.
     pub latency_ms: LatencyMs,
-    /// A judgement for each read mode.
+    /// The result for each read mode.
     pub claims: Vec<Claim>,
-    /// How many faults the schedule had; of a run that a violation ended, those that had begun by then.
+    /// The number of scheduled faults. If a violation ended the run, only those that had begun by then.
     #[serde(default)]
     pub faults_scheduled: usize,
     /// The faults that were injected, with their evidence.
@@ -457,12 +460,12 @@ pub struct RunResults {
     /// Set if the verdict is [`RunVerdict::HarnessError`] because of the tested system, not the harness or the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_error: Option<SystemError>,
-    /// The counterexample of the first broken claim.
+    /// The counterexample of the first violated claim.
     pub counterexample: Option<Counterexample>,
     /// The nodes that crashed, or did not start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ended: Vec<EndedNode>,
-    /// What a reader should know besides: nodes that died by themselves, ops before, during and after faults.
+    /// Additional notes, such as unexpected node exits and op counts before, during and after faults.
     pub notes: Vec<String>,
     /// How long checking took, milliseconds.
     pub check_ms: f64,
@@ -539,7 +542,7 @@ impl SystemError {
 pub struct EndedNode {
     /// The node.
     pub node: String,
-    /// How it ended, in a sentence without its full stop: `n1 exited with status 1`.
+    /// How it exited, without a final period: `n1 exited with status 1`.
     pub how: String,
     /// The last lines that it wrote to stderr, or to stdout where stderr is empty.
     pub last_lines: Vec<String>,
@@ -568,7 +571,7 @@ impl RunResults {
         self.ops.total == 0 && !self.assertions.is_empty() && self.history_claims().next().is_none()
     }
 
-    /// The system with the version that ran, as people call it: `etcd 3.4.23`.
+    /// The system and its version, for display: `etcd 3.4.23`.
     #[must_use]
     pub fn system_with_version(&self) -> String {
         let name = self.system.split('@').next().unwrap_or_default();
@@ -622,7 +625,7 @@ impl RunResults {
         lines.into_iter().flatten().collect()
     }
 
-    /// Whether it was told how stale reads were: that can be told of registers alone.
+    /// Whether staleness was measured, which is possible only for registers.
     #[must_use]
     pub fn has_staleness(&self) -> bool {
         self.claims.iter().any(|claim| claim.staleness.reads > 0)
@@ -633,7 +636,7 @@ fn is_none(number: &usize) -> bool {
     *number == 0
 }
 
-/// What the first systems called it.
+/// The default for results that do not record the name.
 fn term() -> String {
     "term".to_owned()
 }

@@ -6,7 +6,7 @@ use crate::results::{RunVerdict, SystemError};
 /// Everything that the page of a campaign shows.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Dashboard {
-    /// The results of its nights.
+    /// The results of its nightly runs.
     pub campaign: Campaign,
     /// The builds of the latest nightly run, a line each.
     pub builds: Vec<String>,
@@ -40,7 +40,8 @@ pub struct Gate {
 pub struct Bug {
     /// Its ID.
     pub id: String,
-    /// `new`, `regressed`, `open`, `not seen`, `fixed`, `closed`, or `found` if no other night is known.
+    /// `new`, `regressed`, `open`, `not seen`, `fixed`, `closed`, or `found` if there is only one nightly
+    /// run.
     pub state: &'static str,
     /// Its system, faults and symptom.
     pub headline: String,

@@ -1,4 +1,4 @@
-//! The tables of a campaign's page in which a cell is a state: the matrix, the strip of nights, the planted bugs.
+//! The status tables of a campaign's page: the matrix, the history of each test, and the mutants.
 
 use std::collections::BTreeMap;
 
@@ -6,40 +6,40 @@ use super::nights::Counts;
 use super::results::{Night, State, Unit};
 use crate::format::count;
 
-/// The matrix: a row for each workload and faults, a column for each system and read mode, of which there are fewer, and a layer
-/// for each night.
+/// A row for each workload and set of faults, a column for each system and read mode, and a layer for each
+/// nightly run.
 pub(super) struct Matrix {
     /// Workload and faults.
     pub(super) rows: Vec<(String, String)>,
     /// System and read mode.
     pub(super) columns: Vec<(String, String)>,
-    /// For each night, row by row; none where nothing was planned.
+    /// The cells of each nightly run in row-major order. A cell is `None` if no test was planned for it.
     pub(super) nights: Vec<Vec<Option<Counts>>>,
 }
 
 impl Matrix {
-    /// Of what nothing was planted into: a planted bug is there to violate, and has a table of its own. Searches have no cells, since they
-    /// choose faults and read modes as they go.
+    /// Excludes mutants, which are expected to fail and have their own table, and searches, which choose
+    /// faults and read modes dynamically.
     pub(super) fn new(nights: &[Night]) -> Self {
         let mut conditions = BTreeMap::new();
-        let mut places = BTreeMap::new();
-        let is_in = |unit: &&Unit| !unit.planted && !unit.modes.is_empty();
+        let mut indexes = BTreeMap::new();
+        let is_included = |unit: &&Unit| !unit.planted && !unit.modes.is_empty();
         let units = nights.iter().flat_map(|night| &night.units);
-        for unit in units.filter(is_in) {
+        for unit in units.filter(is_included) {
             conditions.insert((unit.workload.as_str(), unit.faults.as_str()), 0);
             for (mode, _) in &unit.modes {
-                places.insert((unit.subject.as_str(), mode.as_str()), 0);
+                indexes.insert((unit.subject.as_str(), mode.as_str()), 0);
             }
         }
         let rows = numbered(&mut conditions);
-        let columns = numbered(&mut places);
+        let columns = numbered(&mut indexes);
         let mut layers = Vec::new();
         for night in nights {
             let mut cells: Vec<Option<Counts>> = vec![None; rows.len() * columns.len()];
-            for unit in night.units.iter().filter(is_in) {
+            for unit in night.units.iter().filter(is_included) {
                 let row = conditions[&(unit.workload.as_str(), unit.faults.as_str())];
                 for (mode, state) in &unit.modes {
-                    let column = places[&(unit.subject.as_str(), mode.as_str())];
+                    let column = indexes[&(unit.subject.as_str(), mode.as_str())];
                     let cell = &mut cells[row * columns.len() + column];
                     cell.get_or_insert_default().add(*state);
                 }
@@ -65,13 +65,13 @@ impl Matrix {
         spans
     }
 
-    /// Whether the rows are of several workloads.
+    /// Whether the rows cover more than one workload.
     pub(super) fn has_workloads(&self) -> bool {
         self.rows.iter().any(|(workload, _)| *workload != self.rows[0].0)
     }
 
-    /// The last night's cells as they are shown, row by row.
-    pub(super) fn tonight(&self) -> Vec<MatrixRow<'_>> {
+    /// The rows of the latest nightly run.
+    pub(super) fn latest_rows(&self) -> Vec<MatrixRow<'_>> {
         let Some(cells) = self.nights.last() else {
             return Vec::new();
         };
@@ -90,11 +90,11 @@ impl Matrix {
     }
 }
 
-/// Numbers the keys in their order, and names them.
-fn numbered(places: &mut BTreeMap<(&str, &str), usize>) -> Vec<(String, String)> {
+/// Assigns each key its index in sort order, and returns the keys.
+fn numbered(indexes: &mut BTreeMap<(&str, &str), usize>) -> Vec<(String, String)> {
     let mut names = Vec::new();
-    for (at, (key, place)) in places.iter_mut().enumerate() {
-        *place = at;
+    for (at, (key, index)) in indexes.iter_mut().enumerate() {
+        *index = at;
         names.push((key.0.to_owned(), key.1.to_owned()));
     }
     names
@@ -107,32 +107,32 @@ pub(super) struct MatrixRow<'a> {
     pub(super) cells: Vec<(usize, Option<Cell>)>,
 }
 
-/// A cell in words. The page's script says the same of the other nights.
+/// The display form of a cell. The page's script formats the cells of other nightly runs in the same way.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Cell {
     pub(super) class: &'static str,
     pub(super) glyph: &'static str,
     /// `violation 2/20`.
     pub(super) text: String,
-    /// What else there was: `17 pass · 1 not run`.
+    /// The counts of the other states: `17 pass · 1 not run`.
     pub(super) rest: String,
 }
 
 impl Cell {
     pub(super) fn new(counts: &Counts) -> Self {
         let worst = counts.worst().unwrap_or(State::NotRun);
-        let look = look(worst);
+        let style = state_style(worst);
         let others = State::ALL.into_iter().filter(|state| *state != worst);
         let others = others.filter(|state| counts.of(*state) > 0);
         let rest: Vec<String> = others
-            .map(|state| format!("{} {}", count(counts.of(state)), self::look(state).text))
+            .map(|state| format!("{} {}", count(counts.of(state)), state_style(state).text))
             .collect();
         Self {
-            class: look.class,
-            glyph: look.glyph,
+            class: style.class,
+            glyph: style.glyph,
             text: format!(
                 "{} {}/{}",
-                look.text,
+                style.text,
                 count(counts.of(worst)),
                 count(counts.total())
             ),
@@ -141,15 +141,15 @@ impl Cell {
     }
 }
 
-/// How a state looks everywhere on the page.
+/// The CSS class, glyph and label of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Look {
+pub(super) struct StateStyle {
     pub(super) class: &'static str,
     pub(super) glyph: &'static str,
     pub(super) text: &'static str,
 }
 
-pub(super) fn look(state: State) -> Look {
+pub(super) fn state_style(state: State) -> StateStyle {
     let (class, glyph, text) = match state {
         State::Pass => ("pass", "✓", "pass"),
         State::NotRun => ("not-run", "–", "not run"),
@@ -157,32 +157,32 @@ pub(super) fn look(state: State) -> Look {
         State::HarnessError => ("harness-error", "⊘", "error"),
         State::Violation => ("violation", "✗", "violation"),
     };
-    Look { class, glyph, text }
+    StateStyle { class, glyph, text }
 }
 
-/// A row of a table with a column for each night.
+/// A row of a table that has a column for each nightly run.
 pub(super) struct Strip {
     pub(super) name: String,
     pub(super) cells: Vec<StripCell>,
 }
 
-/// A night's cell in such a table.
+/// The cell of one nightly run in a [`Strip`].
 pub(super) struct StripCell {
     pub(super) class: &'static str,
     pub(super) glyph: &'static str,
-    /// Beside the glyph; empty where there is nothing to count.
+    /// The count next to the glyph. May be empty.
     pub(super) figure: String,
-    /// All of it in words.
+    /// The full description of the cell.
     pub(super) words: String,
 }
 
-/// A row for each test, with its results by night.
+/// A row for each test, with its result in each nightly run.
 pub(super) fn systems(nights: &[Night]) -> Vec<Strip> {
     strips(nights, false, |night, counts| {
         let Some(worst) = counts.worst() else {
-            return nothing(night);
+            return not_planned(night);
         };
-        let look = look(worst);
+        let style = state_style(worst);
         let figure = match worst {
             State::Pass => String::new(),
             other => count(counts.of(other)),
@@ -194,20 +194,20 @@ pub(super) fn systems(nights: &[Night]) -> Vec<Strip> {
             format!(", {}", cell.rest)
         };
         StripCell {
-            class: look.class,
-            glyph: look.glyph,
+            class: style.class,
+            glyph: style.glyph,
             figure,
             words: format!("{night}: {}{rest}", cell.text),
         }
     })
 }
 
-/// A row for each planted bug: in how many of its runs it was caught, night by night.
+/// A row for each mutant, with the number of runs that detected it in each nightly run.
 pub(super) fn planted(nights: &[Night]) -> Vec<Strip> {
     strips(nights, true, |night, counts| {
         let (caught, finished) = (counts.of(State::Violation), counts.finished());
         if counts.total() == 0 {
-            return nothing(night);
+            return not_planned(night);
         }
         let not_run = match counts.of(State::NotRun) {
             0 => String::new(),
@@ -227,7 +227,7 @@ pub(super) fn planted(nights: &[Night]) -> Vec<Strip> {
     })
 }
 
-/// The classes of cells by the share of runs in which a planted bug was caught: the last one is all of them.
+/// The CSS classes for a mutant's detection rate, in ascending order. The last one is only for 100%.
 const SHADES: [&str; 4] = ["caught-1", "caught-2", "caught-3", "caught-4"];
 
 fn shade(caught: u64, finished: u64) -> usize {
@@ -237,7 +237,7 @@ fn shade(caught: u64, finished: u64) -> usize {
     }
 }
 
-fn nothing(night: &str) -> StripCell {
+fn not_planned(night: &str) -> StripCell {
     StripCell {
         class: "none",
         glyph: "·",
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_cell_of_passes_looks_like_a_pass() {
+    fn a_cell_passes_only_if_all_its_runs_pass() {
         let all = cell([20, 0, 0, 0, 0]);
         assert_eq!(
             (all.class, all.text.as_str(), all.rest.as_str()),
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_caught_each_time_has_the_full_shade() {
+    fn the_darkest_shade_requires_detection_in_every_run() {
         assert_eq!(shade(999, 1_000), 2);
         assert_eq!(shade(1_000, 1_000), 3);
         assert_eq!(shade(1, 1_000), 0);

@@ -1,4 +1,4 @@
-//! The units as the page's script reads them: columns of numbers, with each text once.
+//! Encodes the units for the page's script, as numeric columns with interned strings.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use super::results::{Campaign, Kept, State, Unit};
 use crate::format::shorten;
 use crate::page::href;
 
-/// What the units may take of the page, in bytes of JSON: with all the rest it stays below five megabytes.
+/// The size budget for the units, in bytes of JSON. It keeps the page below 5 MB.
 const BYTES_MAX: usize = 3_500_000;
-/// What the numbers of a unit take at most, in bytes of JSON.
+/// The maximum size of a unit's numeric fields, in bytes of JSON.
 const UNIT_BYTES: usize = 90;
-/// Longer reasons are cut: the run's own page has them whole.
+/// Longer reasons are truncated. The run's own page has the full text.
 const REASON_MAX: usize = 260;
 
 /// The data of the page's script.
 #[derive(Serialize)]
 pub(super) struct Data<'a> {
     nights: Vec<&'a str>,
-    /// For each night the cells of the matrix: the five counts, or 0 where nothing was planned.
+    /// The matrix cells of each nightly run: five counts, or 0 if no test was planned.
     matrix: Vec<Vec<CellData>>,
     units: Columns<'a>,
 }
@@ -33,8 +33,8 @@ enum CellData {
     Counts([u64; State::ALL.len()]),
 }
 
-/// The units listed, a list for each of their properties. Where a number names a text, it is its place in `texts`; 0 is
-/// the empty one.
+/// The listed units, with one column per property. Interned strings are indexes into `texts`, where 0 is the
+/// empty string.
 #[derive(Default, Serialize)]
 struct Columns<'a> {
     texts: Vec<String>,
@@ -42,12 +42,12 @@ struct Columns<'a> {
     night: Vec<usize>,
     subject: Vec<usize>,
     planted: Vec<u8>,
-    /// The read modes, comma by comma.
+    /// The read modes, separated by commas.
     modes: Vec<usize>,
     workload: Vec<usize>,
     faults: Vec<usize>,
     shape: Vec<usize>,
-    /// As text: a seed has more digits than a script's numbers.
+    /// Strings, because a JavaScript number cannot represent every 64-bit seed.
     seed: Vec<String>,
     state: Vec<usize>,
     /// Milliseconds, or −1.
@@ -56,13 +56,14 @@ struct Columns<'a> {
     wall: Vec<i64>,
     reason: Vec<usize>,
     command: Vec<usize>,
-    /// The ids of the failures, blank by blank.
+    /// The IDs of the failures, separated by spaces.
     failures: Vec<usize>,
-    /// A reference to its page; else "smaller", or empty for nothing.
+    /// The URL of its page, "smaller" if the page was removed to save space, or empty if the run is not
+    /// stored.
     page: Vec<String>,
 }
 
-/// How many units are listed, and of which states some are not.
+/// The numbers of listed and omitted units.
 pub(super) struct Listed {
     pub(super) count: usize,
     pub(super) of: usize,
@@ -70,16 +71,16 @@ pub(super) struct Listed {
     pub(super) left_out: Counts,
 }
 
-/// The data, and what they leave out.
+/// Builds the script's data, and counts the units that it omits.
 pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Listed) {
     let mut all: Vec<(usize, usize, &Unit)> = Vec::new();
     for (night, of_night) in campaign.nights.iter().enumerate() {
         let units = of_night.units.iter().enumerate();
         all.extend(units.map(|(place, unit)| (night, place, unit)));
     }
-    // If not all can be listed, passes go first, and of them the oldest.
-    let worth = |night: usize, place, unit: &Unit| (unit.state == State::Pass, usize::MAX - night, place);
-    all.sort_by_key(|(night, place, unit)| worth(*night, *place, unit));
+    // If the budget is exceeded, omit passes first, starting with the oldest.
+    let priority = |night: usize, place, unit: &Unit| (unit.state == State::Pass, usize::MAX - night, place);
+    all.sort_by_key(|(night, place, unit)| priority(*night, *place, unit));
     let mut units = Columns::default();
     let mut interned = Interned::default();
     interned.place("");
@@ -111,7 +112,7 @@ pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Li
 }
 
 impl<'a> Columns<'a> {
-    /// Adds a unit. Returns how many bytes its own texts take.
+    /// Adds a unit. Returns the size of its strings that are not interned, in bytes.
     fn push(&mut self, night: usize, unit: &'a Unit, texts: &mut Interned) -> usize {
         let modes: Vec<&str> = unit.modes.iter().map(|(mode, _)| mode.as_str()).collect();
         let ms = |value: Option<u64>| value.and_then(|ms| i64::try_from(ms).ok()).unwrap_or(-1);
@@ -135,7 +136,7 @@ impl<'a> Columns<'a> {
         self.check.push(ms(unit.check_ms));
         self.wall.push(ms(unit.wall_ms));
         self.reason.push(texts.place(&shorten(&unit.reason, REASON_MAX)));
-        // Nobody runs again what passed.
+        // Passing runs need no reproduction command.
         let command = match unit.state {
             State::Pass => "",
             _ => &unit.command,
@@ -147,12 +148,12 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// Texts by number.
+/// A string interner.
 #[derive(Default)]
 struct Interned {
     places: BTreeMap<String, usize>,
     texts: Vec<String>,
-    /// What they take in JSON, roughly.
+    /// Their approximate size in JSON, in bytes.
     bytes: usize,
 }
 

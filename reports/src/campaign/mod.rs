@@ -1,4 +1,4 @@
-//! The page of a campaign: what is new, and all nights.
+//! The page of a campaign: new findings, and the results of all nightly runs.
 
 mod dashboard;
 mod grid;

@@ -1,8 +1,8 @@
-//! What each night comes to in figures.
+//! Statistics for each nightly run.
 
 use super::results::{Night, State};
 
-/// How many units came to each state, by [`State::place`].
+/// The number of units in each state, indexed by [`State::place`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts(pub(crate) [u64; State::ALL.len()]);
 
@@ -23,23 +23,23 @@ impl Counts {
         self.total() - self.of(State::NotRun)
     }
 
-    /// What matters most among them; none where there is nothing.
+    /// The most severe state, or `None` if there are no units.
     pub(crate) fn worst(&self) -> Option<State> {
         State::ALL.into_iter().rev().find(|state| self.of(*state) > 0)
     }
 }
 
-/// A night in figures.
+/// The statistics of one nightly run.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct NightFigures {
     pub(crate) name: String,
-    /// Units that nothing was planted into.
+    /// Units without a mutant.
     pub(crate) clean: Counts,
-    /// Units of planted bugs.
+    /// Units with a mutant.
     pub(crate) planted: Counts,
-    /// From start to the op that gave it away, of every run that showed a violation, in order.
+    /// The time to detection of each run with a violation, in ascending order.
     pub(crate) detected_ms: Vec<u64>,
-    /// How long checking took, of every run that was checked, in order.
+    /// The checker time of each checked run, in ascending order.
     pub(crate) check_ms: Vec<u64>,
 }
 
@@ -64,7 +64,7 @@ impl NightFigures {
         }
     }
 
-    /// Of all units.
+    /// The counts for all units, with or without a mutant.
     pub(crate) fn all(&self) -> Counts {
         let mut all = self.clean;
         for (sum, planted) in all.0.iter_mut().zip(self.planted.0) {
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_is_never_hidden_by_the_most() {
+    fn the_worst_state_wins_regardless_of_counts() {
         let mut counts = Counts::default();
         assert_eq!(counts.worst(), None);
         for state in State::ALL {

@@ -1,4 +1,4 @@
-//! The campaign page: figures turned into the words of the template.
+//! Converts the results of a campaign into the values that its template displays.
 
 use askama::Template;
 use splitbrain_checker::stats::quantile;
@@ -14,14 +14,14 @@ use crate::page::{Badge, Fact, PlotView, error_badge, href, json_for_script, ver
 use crate::plots;
 use crate::results::RunVerdict;
 
-/// More nights than this have no place side by side; the oldest are left out.
+/// The maximum number of nightly runs shown side by side. The oldest are omitted.
 pub const NIGHTS_MAX: usize = 60;
-/// More failures than this nobody reads; those that matter least are left out.
+/// The maximum number of failures shown. The least important are omitted.
 const FAILURES_MAX: usize = 400;
 
 impl Dashboard {
     /// One HTML document that fetches nothing and runs no script but its own. It links to the reports of the stored runs.
-    /// Only the last [`NIGHTS_MAX`] nights need their units.
+    /// Only the last [`NIGHTS_MAX`] nightly runs need their units.
     #[must_use]
     #[expect(clippy::missing_panics_doc, reason = "rendering into a String cannot fail")]
     pub fn page(&self) -> String {
@@ -45,7 +45,7 @@ impl Dashboard {
             night: campaign.nights.last().map_or("", |night| night.name.as_str()),
             earlier,
             facts: facts(self, campaign, nights.last()),
-            rows: matrix.tonight(),
+            rows: matrix.latest_rows(),
             matrix: &matrix,
             verdicts: verdicts(campaign),
             systems: grid::systems(&campaign.nights),
@@ -110,9 +110,9 @@ struct Page<'a> {
     planted: Vec<Strip>,
     failures: Vec<FailureRow<'a>>,
     failures_left: usize,
-    /// Whether any failure is of a system that nothing was planted into.
+    /// Whether a system without a mutant had a violation.
     clean_failed: bool,
-    /// Whether anything did fail: a run that told no signature is in no row.
+    /// Whether anything failed. A violation without a signature has no row in `failures`.
     violated: bool,
     plots: Vec<PlotView>,
     figures: Vec<FiguresRow<'a>>,
@@ -121,14 +121,15 @@ struct Page<'a> {
     data: String,
 }
 
-/// Whether a run showed a violation, with a signature or without one, of planted bugs or of what nothing was planted into.
+/// Whether a run had a violation, with or without a signature. `planted` selects the runs with or without a
+/// mutant.
 fn has_violation(campaign: &Campaign, planted: bool) -> bool {
     let mut units = campaign.nights.iter().flat_map(|night| &night.units);
     campaign.failures.iter().any(|failure| failure.planted == planted)
         || units.any(|unit| unit.planted == planted && unit.state == State::Violation)
 }
 
-/// The head of a night's column.
+/// The column header of a nightly run.
 struct NightVerdict<'a> {
     name: &'a str,
     /// Month and day, which fit a narrow column.
@@ -155,16 +156,16 @@ fn verdicts(campaign: &Campaign) -> Vec<NightVerdict<'_>> {
         .collect()
 }
 
-fn facts(dashboard: &Dashboard, campaign: &Campaign, tonight: Option<&NightFigures>) -> Vec<Fact> {
+fn facts(dashboard: &Dashboard, campaign: &Campaign, latest: Option<&NightFigures>) -> Vec<Fact> {
     let fact = |name, value, more| Fact { name, value, more };
-    let Some(tonight) = tonight else {
+    let Some(latest) = latest else {
         return Vec::new();
     };
-    let all = tonight.all();
+    let all = latest.all();
     let mut facts = vec![
         fact(
             "Nightly run",
-            tonight.name.clone(),
+            latest.name.clone(),
             plural(
                 campaign.nights.len() as u64,
                 "nightly run shown",
@@ -181,11 +182,11 @@ fn facts(dashboard: &Dashboard, campaign: &Campaign, tonight: Option<&NightFigur
         ),
         fact(
             "Passed",
-            count(tonight.clean.of(State::Pass)),
+            count(latest.clean.of(State::Pass)),
             format!(
                 "{} unknown · {} errors; mutants are excluded",
-                count(tonight.clean.of(State::Unknown)),
-                count(tonight.clean.of(State::HarnessError))
+                count(latest.clean.of(State::Unknown)),
+                count(latest.clean.of(State::HarnessError))
             ),
         ),
         match dashboard.gate {
@@ -196,19 +197,16 @@ fn facts(dashboard: &Dashboard, campaign: &Campaign, tonight: Option<&NightFigur
             ),
             None => fact(
                 "Violations",
-                count(tonight.clean.of(State::Violation)),
+                count(latest.clean.of(State::Violation)),
                 "in planned runs; mutants and replays are excluded".into(),
             ),
         },
     ];
-    if tonight.planted.total() > 0 {
-        let finished = format!(
-            "of {} finished",
-            plural(tonight.planted.finished(), "run", "runs")
-        );
+    if latest.planted.total() > 0 {
+        let finished = format!("of {} finished", plural(latest.planted.finished(), "run", "runs"));
         facts.push(fact(
             "Mutants caught",
-            count(tonight.planted.of(State::Violation)),
+            count(latest.planted.of(State::Violation)),
             finished,
         ));
     }
@@ -221,7 +219,7 @@ struct FailureRow<'a> {
     class: &'static str,
     glyph: &'static str,
     state: String,
-    /// By which the column is sorted.
+    /// The sort key of the state column.
     rank: u64,
     count: String,
     rate: String,
@@ -260,7 +258,7 @@ impl<'a> FailureRow<'a> {
     }
 }
 
-/// What is said in place of a link.
+/// The text shown instead of a link.
 fn without(kept: &Kept) -> &'static str {
     match kept {
         Kept::Page(_) => "",
@@ -269,11 +267,11 @@ fn without(kept: &Kept) -> &'static str {
     }
 }
 
-/// A night's row in the table behind the plots.
+/// The row of a nightly run in the data table of the plots.
 struct FiguresRow<'a> {
     name: &'a str,
     counts: [String; 7],
-    /// Each with the milliseconds that it is sorted by.
+    /// Each formatted duration, with its sort key in milliseconds.
     durations: [(String, String); 4],
 }
 
@@ -307,7 +305,7 @@ impl<'a> FiguresRow<'a> {
     }
 }
 
-/// That not all runs are listed, if so.
+/// A note on the omitted runs. Empty if all runs are listed.
 fn left_out(listed: &Listed) -> String {
     if listed.count == listed.of {
         return String::new();
@@ -316,7 +314,13 @@ fn left_out(listed: &Listed) -> String {
         .into_iter()
         .filter(|state| listed.left_out.of(*state) > 0);
     let states: Vec<String> = states
-        .map(|state| format!("{} {}", count(listed.left_out.of(state)), grid::look(state).text))
+        .map(|state| {
+            format!(
+                "{} {}",
+                count(listed.left_out.of(state)),
+                grid::state_style(state).text
+            )
+        })
         .collect();
     format!(
         "This page lists {} of {} runs; the totals include all of them. Oldest runs omitted: {}.",

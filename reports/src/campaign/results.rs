@@ -1,44 +1,45 @@
-//! What a campaign's page is made from. All that is to be decided is decided: this only says it.
+//! The input data of a campaign's page. The caller computes all verdicts.
 
 use crate::results::RunVerdict;
 
-/// A campaign on one night, and the nights before it.
+/// One nightly run of a campaign, with the earlier ones.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Campaign {
     /// Its name.
     pub name: String,
-    /// Which part of its units is told of, where it is not all: `slice:2/5`.
+    /// The reported subset of the units, if it is not all of them: `slice:2/5`.
     pub part: Option<String>,
     /// The version of the harness.
     pub version: String,
-    /// The hash of the night's plan.
+    /// The hash of the nightly run's plan.
     pub plan: String,
-    /// The verdict of the night.
+    /// The verdict of the nightly run.
     pub verdict: RunVerdict,
-    /// Why, and what is new.
+    /// The reason for the verdict, and the new findings.
     pub reason: String,
-    /// What keeps the night from passing besides, a sentence each.
+    /// Other reasons why the nightly run cannot pass, one sentence each.
     pub doubts: Vec<String>,
-    /// The command that tells the same in a terminal.
+    /// The command that prints this report in a terminal.
     pub command: String,
-    /// The nights, oldest first; the last one is the night that is told of.
+    /// The nightly runs, oldest first. The last one is the subject of the report.
     pub nights: Vec<Night>,
-    /// The failures that were seen, those first that matter most.
+    /// The observed failures, most important first.
     pub failures: Vec<Failure>,
 }
 
-/// One night.
+/// One nightly run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Night {
-    /// Its date, by which nights are ordered.
+    /// Its date, which is also its sort key.
     pub name: String,
-    /// What it came to.
+    /// Its verdict.
     pub verdict: RunVerdict,
     /// Every unit that was planned, in the plan's order.
     pub units: Vec<Unit>,
 }
 
-/// What a unit, or a read mode in it, came to. Ordered by how much it matters: of several the greatest is shown.
+/// The result of a unit or of one of its read modes, in ascending order of severity. A group shows its
+/// maximum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
     /// Every claim held, with evidence.
@@ -49,7 +50,7 @@ pub enum State {
     Unknown,
     /// The harness or the host failed.
     HarnessError,
-    /// A claim was broken.
+    /// A claim was violated.
     Violation,
 }
 
@@ -58,25 +59,25 @@ pub enum State {
 pub struct Unit {
     /// Its id.
     pub id: String,
-    /// The system, or the planted bug: `raft/commit-older-term`.
+    /// The system or mutant: `raft/commit-older-term`.
     pub subject: String,
-    /// Whether it is a planted bug, whose violations are what it is planted for.
+    /// Whether it is a mutant, which is expected to cause violations.
     pub planted: bool,
     /// The workload.
     pub workload: String,
     /// The faults: `partition+kill targeted`.
     pub faults: String,
-    /// The cluster and the time: `5 nodes, 30s`.
+    /// The cluster size and duration: `5 nodes, 30s`.
     pub shape: String,
     /// The seed.
     pub seed: u64,
-    /// What the run came to.
+    /// The result of the run.
     pub state: State,
-    /// What each read mode came to.
+    /// The result of each read mode.
     pub modes: Vec<(String, State)>,
-    /// Why, in a sentence; empty for what was not run.
+    /// The reason for the result. Empty if the unit was not run.
     pub reason: String,
-    /// From the start of the cluster to the end of the op that gives the violation away, milliseconds.
+    /// The time from cluster start to the completion of the op that exposes the violation, in milliseconds.
     pub detected_ms: Option<u64>,
     /// How long checking took, milliseconds; none where nothing was checked.
     pub check_ms: Option<u64>,
@@ -84,55 +85,55 @@ pub struct Unit {
     pub wall_ms: Option<u64>,
     /// The ids of the failures that it showed.
     pub failures: Vec<String>,
-    /// The command that runs it again.
+    /// The command that repeats the run.
     pub command: String,
-    /// What is left of the run.
+    /// The stored artifacts of the run.
     pub kept: Kept,
 }
 
-/// What is left of a run, seen from the page.
+/// The stored artifacts of a run that the page can link to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// Its page, as a path from the page's own folder.
+    /// The path of its report, relative to the campaign's page.
     Page(String),
-    /// The run without its page: it passed, and was made smaller.
+    /// The run passed, and its report was removed to save space.
     Smaller,
-    /// Nothing that could be found from here.
+    /// The run was not found in this store.
     Nothing,
 }
 
-/// A failure by its signature, and what was seen of it.
+/// A failure signature and its occurrences.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Failure {
     /// The signature's id.
     pub id: String,
-    /// The system or the planted bug.
+    /// The system or mutant.
     pub subject: String,
-    /// Whether it is a planted bug.
+    /// Whether it is a mutant.
     pub planted: bool,
-    /// The read mode, or several judged together.
+    /// The read mode, or several that were checked together.
     pub read_mode: String,
-    /// The model that was broken.
+    /// The violated model.
     pub model: String,
     /// The kind of violation.
     pub anomaly: String,
     /// The shapes of the smallest histories that showed it, the most frequent first.
     pub shapes: Vec<Shape>,
-    /// What it is on the night that is told of.
+    /// Its state in the reported nightly run.
     pub state: FailureState,
-    /// The first night with it.
+    /// The first nightly run in which it occurred.
     pub first_seen: String,
-    /// The last night with it.
+    /// The last nightly run in which it occurred.
     pub last_seen: String,
     /// How many runs showed it.
     pub count: u64,
-    /// How many did on the night that is told of.
+    /// The number of those runs in the reported nightly run.
     pub tonight: u64,
-    /// How many runs of a hundred that could have shown it did.
+    /// The failure rate, as a percentage of the runs that could have shown it.
     pub per_hundred_runs: f64,
-    /// The command that runs again one that showed it.
+    /// The command that repeats a run that showed it.
     pub command: String,
-    /// What is left of that run.
+    /// The stored artifacts of that run.
     pub kept: Kept,
 }
 
@@ -141,29 +142,29 @@ pub struct Failure {
 pub struct Shape {
     /// `write a > write b > read a`.
     pub text: String,
-    /// In how many runs.
+    /// The number of runs with this shape.
     pub count: u64,
-    /// Whether the failure was known before the night that is told of, and this shape of it was not.
+    /// Whether this is a new shape of a failure that was known before the reported nightly run.
     pub is_new: bool,
 }
 
-/// What a failure is on the night that is told of.
+/// The state of a failure in the reported nightly run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureState {
     /// Seen for the first time.
     New,
-    /// Back after several nights without it.
+    /// Seen again after several nightly runs without it.
     Regressed,
     /// Seen as before.
     Ongoing,
-    /// Not seen on so many nights on which it could have been.
+    /// Not seen in this many nightly runs that could have shown it.
     Quiet(u64),
-    /// Seen; no other night is known.
+    /// Seen, with no other nightly run to compare with.
     Alone,
 }
 
 impl State {
-    /// All, the least first.
+    /// All states, least severe first.
     pub const ALL: [Self; 5] = [
         Self::Pass,
         Self::NotRun,
@@ -172,7 +173,7 @@ impl State {
         Self::Violation,
     ];
 
-    /// Its place in [`Self::ALL`].
+    /// Its index in [`Self::ALL`].
     pub(crate) fn place(self) -> usize {
         self as usize
     }

@@ -15,10 +15,10 @@ use crate::report::Span;
 use crate::results::ClaimVerdict;
 use splitbrain_checker::history::Outcome;
 
-/// So many ops are told of the end of an order.
+/// The number of ops shown from the end of each partial linearization.
 const ORDER_SHOWN: usize = 8;
-/// So many orders are told of.
-const DEAD_SHOWN: usize = 8;
+/// The maximum number of partial linearizations shown.
+const DEAD_ENDS_SHOWN: usize = 8;
 
 /// The page of a checked history: one HTML document that fetches nothing and runs no script but its own.
 #[must_use]
@@ -77,7 +77,7 @@ fn badge(verdict: ClaimVerdict) -> Badge {
     }
 }
 
-/// The clock begins with the first op, unless its own zero is close by.
+/// The interval from the first invocation to the last event.
 fn span(report: &CheckReport<'_>) -> Span {
     let first = report.ops.iter().map(|op| op.start).min().unwrap_or(0);
     let last = (report
@@ -145,23 +145,23 @@ fn facts(report: &CheckReport<'_>) -> Vec<Fact> {
     ]
 }
 
-/// The orders that nothing leads on from.
+/// The partial linearizations that cannot be extended.
 #[derive(Default)]
 struct DeadEnds {
-    /// The op that continues none of them.
+    /// The op that extends none of them.
     culprit: String,
-    orders: Vec<Dead>,
+    orders: Vec<DeadEnd>,
 }
 
-/// A configuration that nothing leads on from.
-struct Dead {
+/// A partial linearization that cannot be extended, with its final state.
+struct DeadEnd {
     state: String,
     length: String,
     is_cut: bool,
     last: Vec<String>,
 }
 
-/// Those of the object that the counterexample is of.
+/// The dead ends for the object of the counterexample.
 fn dead(report: &CheckReport<'_>) -> Option<DeadEnds> {
     let culprit = report.counterexample?.ops.iter().find(|op| op.culprit)?;
     let object = &report.ops.iter().find(|op| op.index == culprit.index)?.object;
@@ -169,22 +169,22 @@ fn dead(report: &CheckReport<'_>) -> Option<DeadEnds> {
     let CheckedEnd::Stuck(at) = found.end else {
         return None;
     };
-    let told = |op: &u32| {
+    let describe = |op: &u32| {
         let op = &report.ops[*op as usize];
         shorten(&format!("process {}'s {}", op.process, op.text), 80)
     };
-    let orders = found.orders.iter().take(DEAD_SHOWN);
-    let orders = orders.map(|(order, state)| Dead {
+    let orders = found.orders.iter().take(DEAD_ENDS_SHOWN);
+    let orders = orders.map(|(order, state)| DeadEnd {
         state: shorten(state, 120),
         length: plural(order.len() as u64, "op", "ops"),
         is_cut: order.len() > ORDER_SHOWN,
         last: order[order.len().saturating_sub(ORDER_SHOWN)..]
             .iter()
-            .map(told)
+            .map(describe)
             .collect(),
     });
     Some(DeadEnds {
-        culprit: told(&at),
+        culprit: describe(&at),
         orders: orders.collect(),
     })
 }

@@ -1,9 +1,9 @@
-//! What the page of a checked history is made from.
+//! The input data of the page of a checked history.
 
 use crate::results::{ClaimVerdict, Counterexample};
 use splitbrain_checker::history::Outcome;
 
-/// A history and what a check found of it, as the page needs it. All strings are shown as text, whatever they hold.
+/// A history and the result of checking it. All strings are escaped when they are rendered.
 #[derive(Clone, Debug)]
 pub struct CheckReport<'a> {
     /// The file, as the user named it.
@@ -22,18 +22,18 @@ pub struct CheckReport<'a> {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence or two.
     pub reason: &'a str,
-    /// What was lost while the file was read, a sentence each.
+    /// Warnings from parsing the file, one sentence each.
     pub warnings: &'a [String],
     /// How long reading took, milliseconds.
     pub parse_ms: f64,
     /// How long checking took, milliseconds.
     pub check_ms: f64,
-    /// What breaks the model, if anything does.
+    /// The counterexample, if the model is violated.
     pub counterexample: Option<&'a Counterexample>,
-    /// How sure the counterexample is, and whether it is minimal, in sentences; empty without one.
+    /// Sentences on whether the counterexample is certain and minimal. Empty if there is none.
     pub certainty: &'a str,
-    /// The shortest cycle of what must come before what, a sentence for each step, followed by those that say why; empty
-    /// where none is known.
+    /// The shortest cycle of ordering constraints. Each step is a sentence, followed by its justifications.
+    /// Empty if no cycle is known.
     pub cycle: &'a [CheckedStep<'a>],
     /// Every op, in the order of the invocations.
     pub ops: &'a [CheckedOp],
@@ -41,14 +41,14 @@ pub struct CheckReport<'a> {
     pub is_timed: bool,
     /// The linearizations found, and the longest partial ones.
     pub orders: &'a [CheckedOrders],
-    /// Why there are none, or what they are of; empty where there is nothing to say.
+    /// A note on the linearizations, such as why there are none. May be empty.
     pub orders_note: &'a str,
 }
 
-/// A step of a cycle, or a reason of one.
+/// A step of a cycle, or a justification of one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckedStep<'a> {
-    /// 0 for a step; else it is a reason of the last sentence before it that is one less deep.
+    /// 0 for a step. Otherwise the sentence justifies the closest preceding one with a depth of one less.
     pub depth: usize,
     /// The sentence, without its full stop.
     pub text: &'a str,
@@ -59,21 +59,21 @@ pub struct CheckedStep<'a> {
 pub struct CheckedOp {
     /// Its index in the history.
     pub index: u64,
-    /// Who called.
+    /// The invoking process.
     pub process: String,
-    /// On which object; empty where there is but one, without a name.
+    /// The object. Empty if the history has a single unnamed object.
     pub object: String,
-    /// What was done, and what came of it.
+    /// The op and its result.
     pub text: String,
     /// How it ended.
     pub outcome: Outcome,
-    /// Whether it only reads, as far as its name tells: it is drawn lighter.
+    /// Whether its name indicates a read. Reads are drawn in a lighter color.
     pub is_read: bool,
     /// When it was invoked, nanoseconds or the number of the event.
     pub start: u64,
-    /// When it completed, or was given up; `None` where no completion was recorded.
+    /// When it completed or timed out, or `None` if no completion was recorded.
     pub end: Option<u64>,
-    /// What the completion gave as the cause of a failure; empty for none.
+    /// The error in the completion. Empty if there is none.
     pub error: String,
 }
 
@@ -84,7 +84,8 @@ pub struct CheckedOrders {
     pub object: String,
     /// How the search for them ended.
     pub end: CheckedEnd,
-    /// Each with what the object is after it: empty where that is not told. The longest first.
+    /// The linearizations, longest first, each with the object's final state, or an empty string if that is
+    /// unavailable.
     pub orders: Vec<(Vec<u32>, String)>,
 }
 
@@ -93,8 +94,8 @@ pub struct CheckedOrders {
 pub enum CheckedEnd {
     /// The first order is a linearization of all ops.
     Linearizable,
-    /// No order goes beyond the return of this op.
+    /// No linearization extends past the completion of this op.
     Stuck(u32),
-    /// There is none, for a reason that is told in a few words.
+    /// No linearization is available, for this brief reason.
     Unknown(String),
 }

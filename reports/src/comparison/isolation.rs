@@ -1,4 +1,4 @@
-//! What a node serves while it is cut off from all others for longer than the timeouts of its system.
+//! The reads that a node serves while it is isolated for longer than its system's timeouts.
 
 use serde::{Deserialize, Serialize};
 

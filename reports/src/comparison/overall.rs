@@ -9,7 +9,7 @@ use super::scenarios::{Outcome, Scenario};
 use crate::read_cost::{ReadCost, Role};
 use crate::results::ClaimVerdict;
 
-/// One read mode of one contestant, whatever the cluster.
+/// One read mode of one compared system, aggregated over all cluster shapes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Mode<'a> {
     /// The label of its system.
@@ -41,9 +41,9 @@ pub struct Mode<'a> {
     pub(super) stale_reads: u64,
     /// The stale reads per million, which exclude the final reads, times `reads`. This weights the clusters.
     pub(super) stale_millionths: u64,
-    /// How old a value was at most.
+    /// The maximum staleness, in milliseconds.
     pub(super) oldest_ms: f64,
-    /// The least and the greatest median latency.
+    /// The minimum and maximum of the median latencies.
     pub(super) median_ms: (f64, f64),
     pub(super) without_quorum: Slots,
 }

@@ -1,4 +1,4 @@
-//! The comparison page: figures turned into the words of the template.
+//! Converts the results of a comparison into the values that its template displays.
 
 use askama::Template;
 use splitbrain_checker::consistency::Consistency;
@@ -131,7 +131,7 @@ fn facts(comparison: &Comparison) -> Vec<Fact> {
 struct SettingView<'a> {
     id: String,
     heading: String,
-    /// Whether it is told how stale reads were, and which writes were lost.
+    /// Whether staleness and lost writes are reported.
     tells_staleness: bool,
     rows: Vec<RowView<'a>>,
     has_examples: bool,
@@ -157,7 +157,7 @@ impl<'a> SettingView<'a> {
     }
 }
 
-/// One read mode of one contestant.
+/// One read mode of one compared system.
 struct RowView<'a> {
     row: &'a Row,
     badge: Badge,
@@ -239,7 +239,7 @@ impl<'a> RowView<'a> {
     }
 }
 
-/// Availability on one side of the cuts.
+/// Availability on one side of the partitions.
 struct Share {
     text: String,
     of: String,
@@ -255,7 +255,7 @@ fn shares(availability: &Availability) -> [Share; 2] {
     })
 }
 
-/// A share in per cent. What is not all is never rounded up to it, nor what is not nothing down to that.
+/// Formats a percentage. Only exact values are shown as 0 or 100.
 fn percent(slots: Slots) -> String {
     match slots.share() {
         None => "–".into(),
@@ -269,13 +269,13 @@ fn percent(slots: Slots) -> String {
 /// An example with its drawing.
 struct ExampleView<'a> {
     heading: String,
-    /// Whether it breaks the claim.
+    /// Whether it violates the claim.
     broken: bool,
-    /// What marks the read.
+    /// The glyph that marks the read.
     glyph: &'static str,
     example: &'a Example,
     drawing: String,
-    /// A link as a browser takes it.
+    /// The encoded URL of the run's page.
     href: Option<String>,
 }
 
@@ -298,7 +298,7 @@ impl<'a> ExampleView<'a> {
     }
 }
 
-/// The row of a contestant in the table of updates.
+/// The row of a system in the table of updates.
 struct UpdatesRow<'a> {
     updates: &'a Updates,
     acknowledged: String,
@@ -327,7 +327,7 @@ struct RunRow<'a> {
     shape: String,
     ok: String,
     href: Option<String>,
-    /// What is said in place of a link.
+    /// The text shown instead of a link.
     without: &'static str,
 }
 

@@ -1,4 +1,4 @@
-//! `comparison.json`: what a comparison found, in the words that automation relies on.
+//! `comparison.json`: the results of a comparison, in the format that automation relies on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Add;
@@ -13,7 +13,8 @@ use crate::results::{ClaimVerdict, Counterexample, JOINT, LatencyMs, RunVerdict,
 
 /// The length of a slot of availability, milliseconds. Far longer than an op takes, far shorter than a fault.
 pub const SLOT_MS: u64 = 100;
-/// Fewer slots than these, two seconds of one node, say nothing of a system: a single election may fill them.
+/// The minimum number of slots for a meaningful availability: two seconds at one node. A single election can
+/// last that long.
 pub const SLOTS_MIN: u64 = 20;
 
 /// `comparison.json`.
@@ -25,19 +26,19 @@ pub struct Comparison {
     pub reason: String,
     /// Its name in the store.
     pub name: String,
-    /// When it began, on the wall clock, for people.
+    /// The wall-clock start time, formatted for display.
     pub started: String,
     /// The version of Splitbrain that made it.
     pub version: String,
     /// The seed of the first repeat; later ones count up.
     pub seed: u64,
-    /// The command that makes it again.
+    /// The command that repeats the comparison.
     pub command: String,
     /// The workload.
     pub workload: String,
     /// Faults in the schedules of all runs.
     pub faults_scheduled: u64,
-    /// What was compared, in the order given.
+    /// The compared systems, in the order given.
     pub contestants: Vec<Contestant>,
     /// The figures, by the shape of the cluster.
     pub settings: Vec<Setting>,
@@ -45,7 +46,7 @@ pub struct Comparison {
     pub runs: Vec<Run>,
     /// The configuration, name and value, in the order to be shown.
     pub configuration: Vec<(String, String)>,
-    /// What a reader should know besides.
+    /// Additional notes.
     pub notes: Vec<String>,
     /// The matrix of read modes by scenarios, column by column. It is empty if no scenario was selected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -86,21 +87,21 @@ impl Comparison {
         violated
     }
 
-    /// Whether reads are told by how stale they were, which only those of registers are.
+    /// Whether staleness is reported, which is possible only for registers.
     #[must_use]
     pub fn tells_staleness(&self) -> bool {
         self.settings.iter().all(Setting::tells_staleness)
     }
 }
 
-/// A system that takes part.
+/// A compared system.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contestant {
-    /// Its name in this comparison: that of the system, with a letter where the system takes part twice.
+    /// Its label: the name of the system, followed by a letter if the system appears twice.
     pub label: String,
     /// The system, `raft`.
     pub system: String,
-    /// Its planted bug, if any.
+    /// Its mutant, if any.
     pub mutant: Option<String>,
     /// What it is, in a line.
     pub summary: String,
@@ -109,13 +110,13 @@ pub struct Contestant {
 /// One shape of the cluster, with the figures of all repeats pooled.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Setting {
-    /// Nodes that vote.
+    /// Voting nodes.
     pub voters: u64,
-    /// Nodes that follow without a vote.
+    /// Non-voting nodes.
     pub observers: u64,
-    /// A row for each contestant and read mode.
+    /// A row for each system and read mode.
     pub rows: Vec<Row>,
-    /// What became of updates, for each contestant.
+    /// The results of updates for each system.
     pub updates: Vec<Updates>,
 }
 
@@ -126,7 +127,7 @@ impl Setting {
         shape(self.voters, self.observers)
     }
 
-    /// Whether its reads are told by how stale they were.
+    /// Whether the staleness of its reads is reported.
     #[must_use]
     pub fn tells_staleness(&self) -> bool {
         self.rows.iter().all(|row| row.reads.is_none())
@@ -149,7 +150,7 @@ fn shape(voters: u64, observers: u64) -> String {
     }
 }
 
-/// One read mode of one contestant.
+/// One read mode of one compared system.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Row {
     /// [`Contestant::label`].
@@ -160,7 +161,7 @@ pub struct Row {
     pub claim: String,
     /// The claim in prose, with its conditions.
     pub promise: String,
-    /// The verdict on the claim: broken where a run broke it, unknown where a run could not tell.
+    /// The verdict on the claim: invalid if a run violated it, unknown if a run was inconclusive.
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
@@ -168,21 +169,21 @@ pub struct Row {
     pub strongest_model: Option<String>,
     /// Staleness of its reads.
     pub staleness: StalenessFigures,
-    /// How many ok reads there were, where the workload does not tell how stale they were.
+    /// The number of `ok` reads, if the workload does not measure staleness.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<u64>,
-    /// Latency of its ok reads, from the request to the answer.
+    /// Latency of its `ok` reads, from request to response.
     pub read_latency_ms: LatencyMs,
-    /// How available its reads were during cuts.
+    /// Read availability during network partitions.
     pub availability: Availability,
-    /// Staleness in milliseconds: for each figure the share of reads that were at least so stale. Falling, and
-    /// empty where none was stale.
+    /// The complementary CDF of staleness in milliseconds: each value with the fraction of reads that were at
+    /// least that stale. Empty if no read was stale.
     pub staleness_ms_ccdf: Vec<(f64, f64)>,
     /// The same in versions.
     pub staleness_versions_ccdf: Vec<(f64, f64)>,
-    /// The reads that were stalest, drawn; none where none was stale.
+    /// An example of the stalest reads, if any read was stale.
     pub stale_example: Option<Example>,
-    /// What broke the claim.
+    /// The counterexample, if the claim is violated.
     pub counterexample: Option<Example>,
     /// The name of the anomaly, if the claim is violated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,7 +198,7 @@ pub struct Row {
     pub overloaded: bool,
 }
 
-/// What became of the updates of one contestant.
+/// The results of the updates of one compared system.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Updates {
     /// [`Contestant::label`].
@@ -207,30 +208,31 @@ pub struct Updates {
     /// How many of them were cas. Most losses show by what a later cas found.
     #[serde(default)]
     pub ok_cas: u64,
-    /// Acknowledged updates that are proven to have been lost: a later cas found an older value, another update took
-    /// their place in the system's order, or in the end every node showed an older value. A lower bound, and 0 where the workload has
-    /// no registers: what is lost there breaks a claim.
+    /// A lower bound on the number of lost acknowledged updates. An update is proven lost if a later cas
+    /// found an older value, another update took its position in the system's order, or every node finally
+    /// returned an older value. It is 0 for workloads without registers, where a loss violates a claim
+    /// instead.
     pub lost: u64,
-    /// What shows it for the first of them, in a sentence.
+    /// The evidence for the first lost update, in a sentence.
     pub lost_reason: Option<String>,
     /// Latency of the acknowledged ones.
     pub latency_ms: LatencyMs,
-    /// How available updates were during cuts.
+    /// Update availability during network partitions.
     pub availability: Availability,
 }
 
-/// How available something was while the network was cut, by whether the client's node was with a quorum.
+/// Availability during network partitions, by whether the client's node could reach a quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Availability {
     /// Clients of nodes that reached a quorum of voters.
     pub with_quorum: Slots,
     /// Clients of nodes that did not.
     pub without_quorum: Slots,
-    /// The same by the time since the cut.
+    /// Availability by time since the start of the partition.
     pub around_cut: Vec<AroundCut>,
 }
 
-/// Slots of [`SLOT_MS`], one for each node, in which something was asked for.
+/// Counts of the [`SLOT_MS`] intervals, per node, in which there was a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Slots {
     /// Those in which a request got a result, or was pending and got one promptly.
@@ -240,7 +242,7 @@ pub struct Slots {
 }
 
 impl Slots {
-    /// The share that was served, 0 to 1; none where nothing was asked for.
+    /// The fraction that was served, or `None` if there were no requests.
     #[must_use]
     pub fn share(self) -> Option<f64> {
         (self.total > 0).then(|| self.served as f64 / self.total as f64)
@@ -258,14 +260,14 @@ impl Add for Slots {
     }
 }
 
-/// Availability at one distance from the cut.
+/// Availability at one offset from the start of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AroundCut {
-    /// Where the slot begins, milliseconds since the cut; negative before it.
+    /// The start of the slot, in milliseconds since the partition began. Negative before it.
     pub at_ms: i64,
-    /// Nodes that were to be with a quorum, or were.
+    /// Nodes on the side of the partition that has a quorum.
     pub with_quorum: Slots,
-    /// Nodes that were to be without.
+    /// Nodes on a side without a quorum.
     pub without_quorum: Slots,
 }
 
@@ -274,7 +276,7 @@ pub struct AroundCut {
 pub struct Example {
     /// The seed of the run that it is from.
     pub seed: u64,
-    /// That run's page, relative to the comparison's folder; none where it is gone.
+    /// That run's page, relative to the comparison's directory, or `None` if it was removed.
     pub report: Option<String>,
     /// The ops.
     pub ops: Counterexample,
@@ -285,19 +287,20 @@ pub struct Example {
 pub struct Run {
     /// [`Contestant::label`].
     pub contestant: String,
-    /// Nodes that vote.
+    /// Voting nodes.
     pub voters: u64,
-    /// Nodes that follow without a vote.
+    /// Non-voting nodes.
     pub observers: u64,
     /// The seed.
     pub seed: u64,
     /// The verdict.
     pub verdict: RunVerdict,
-    /// Why.
+    /// The reason for the verdict.
     pub reason: String,
-    /// Its page, relative to the comparison's folder; none where the run gave no results, or the page is gone.
+    /// Its page, relative to the comparison's directory. `None` if the run has no results or the page was
+    /// removed.
     pub report: Option<String>,
-    /// The command that runs it again.
+    /// The command that repeats the run.
     pub command: String,
     /// Ops that were ok.
     pub ok: u64,

@@ -1,5 +1,5 @@
-//! The summary at the top of a comparison: which read modes kept what, and at what price. A few sentences, and a table of one
-//! line a read mode.
+//! The summary at the top of a comparison: the guarantee and cost of each read mode, as a few sentences and a
+//! table.
 
 use super::matrix::{self, CellView, model_held};
 use super::overall::{Mode, modes};
@@ -13,16 +13,16 @@ const VIOLATED: &str = "Claims violated:";
 
 /// The summary as the page shows it.
 pub(super) struct Summary<'a> {
-    /// Whether the table tells how old values were.
+    /// Whether the table shows staleness.
     pub(super) tells_staleness: bool,
     pub(super) sentences: Vec<Sentence>,
     pub(super) lines: Vec<Line<'a>>,
 }
 
-/// What is said of several read modes, or of the writes.
+/// A statement about several read modes, or about writes.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Sentence {
-    /// Its first words, which stand out.
+    /// Its first words, which are emphasized.
     pub(super) lead: &'static str,
     pub(super) text: String,
 }
@@ -181,7 +181,7 @@ fn sentences(comparison: &Comparison, modes: &[Mode<'_>]) -> Vec<Sentence> {
     sentences
 }
 
-/// How much nodes answered that the network had cut off from the majority: by kinds of reads, and of writes.
+/// The availability of nodes that were partitioned from the majority, for each group of reads and for writes.
 fn cut_off(comparison: &Comparison, reads: &[(&str, &[&Mode<'_>])]) -> Option<Sentence> {
     let of = |modes: &[&Mode<'_>]| range(modes.iter().map(|mode| mode.without_quorum));
     let updates = comparison.settings.iter().flat_map(|setting| &setting.updates);
@@ -258,7 +258,7 @@ fn median<'a>(modes: impl Iterator<Item = &'a Mode<'a>>) -> Option<String> {
     Some(between(&duration_ms(least), &duration_ms(most)))
 }
 
-/// The shares of time, from the least to the greatest; none where there is too little to tell by.
+/// The range of the availabilities, or `None` if there are too few measurements.
 fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     let mut told: Vec<Slots> = slots.filter(|slots| slots.total >= SLOTS_MIN).collect();
     told.sort_by(|a, b| a.share().partial_cmp(&b.share()).expect("shares are numbers"));
@@ -268,7 +268,7 @@ fn range(slots: impl Iterator<Item = Slots>) -> Option<String> {
     ))
 }
 
-/// A quantity that no end of a line takes apart.
+/// Prevents line breaks within a quantity.
 fn whole(quantity: &str) -> String {
     quantity.replace(' ', "\u{a0}")
 }
@@ -283,7 +283,7 @@ fn between(least: &str, most: &str) -> String {
     format!("{} to {}", whole(least), whole(most))
 }
 
-/// In whole per cent, which are 0 and 100 only for nothing and all.
+/// Formats an integer percentage. Only exact values are shown as 0 or 100.
 fn whole_percent(slots: Slots) -> String {
     let share = slots.share().unwrap_or_default() * 100.0;
     match slots.served {

@@ -1,4 +1,4 @@
-//! The plots of a campaign: what nights came to, one after the other.
+//! The plots of a campaign: trends across nightly runs.
 
 use plotters::prelude::*;
 use splitbrain_checker::stats::quantile;
@@ -10,13 +10,13 @@ use super::mark::{Mark, Shape};
 use super::theme;
 use crate::campaign::{NightFigures, State};
 
-/// The size of these plots in pixels: two stand side by side.
+/// The size of these plots in pixels, chosen so that two fit side by side.
 const WIDTH: u32 = 600;
 const HEIGHT: u32 = 210;
-/// How many dates have room along the bottom.
+/// The maximum number of date labels on the x axis.
 const DATES_MAX: usize = 8;
 
-/// A line through the nights: a value each, none where there is nothing to measure.
+/// A series with one value per nightly run, or `None` if there is no measurement.
 struct Line {
     text: &'static str,
     shape: Shape,
@@ -24,12 +24,17 @@ struct Line {
     values: Vec<Option<f64>>,
 }
 
-/// The plots of these nights, oldest first.
+/// The plots for these nightly runs, which are ordered oldest first.
 pub(crate) fn plots(nights: &[NightFigures]) -> Vec<Plot> {
     if nights.is_empty() {
         return Vec::new();
     }
-    vec![runs(nights), trouble(nights), detection(nights), checking(nights)]
+    vec![
+        runs(nights),
+        failures(nights),
+        detection(nights),
+        checking(nights),
+    ]
 }
 
 fn each(nights: &[NightFigures], value: impl Fn(&NightFigures) -> u64) -> Vec<Option<f64>> {
@@ -57,7 +62,7 @@ fn runs(nights: &[NightFigures]) -> Plot {
             values: each(nights, |night| night.all().of(State::NotRun)),
         },
     ];
-    counted(
+    count_plot(
         nights,
         "nights-runs",
         "Runs",
@@ -66,7 +71,7 @@ fn runs(nights: &[NightFigures]) -> Plot {
     )
 }
 
-fn trouble(nights: &[NightFigures]) -> Plot {
+fn failures(nights: &[NightFigures]) -> Plot {
     let lines = [
         Line {
             text: "violations without a mutant",
@@ -94,7 +99,7 @@ fn trouble(nights: &[NightFigures]) -> Plot {
         },
     ];
     let caption = "Tests that did not pass in each nightly run. Mutants are expected to cause violations.";
-    counted(
+    count_plot(
         nights,
         "nights-trouble",
         "Violations and unknown",
@@ -123,8 +128,8 @@ fn checking(nights: &[NightFigures]) -> Plot {
     })
 }
 
-/// Lines of whole numbers from zero.
-fn counted(
+/// Plots counts on a linear axis that starts at zero.
+fn count_plot(
     nights: &[NightFigures],
     name: &'static str,
     title: &'static str,
@@ -132,12 +137,12 @@ fn counted(
     lines: &[Line],
 ) -> Plot {
     let values = || lines.iter().flat_map(|line| line.values.iter().flatten());
-    // Below four, ticks would stand between whole numbers.
+    // With a maximum below four, the ticks would be fractional.
     let axis = Axis::linear(values().copied().fold(4.0, f64::max), "");
     Plot::drawn(name, title, caption.to_owned(), draw(nights, axis, lines))
 }
 
-/// The median and the longest of durations in milliseconds, in order.
+/// Plots the median and maximum of the sorted durations that `of` returns, in milliseconds.
 fn durations(
     nights: &[NightFigures],
     name: &'static str,
@@ -146,10 +151,10 @@ fn durations(
     of: impl Fn(&NightFigures) -> &Vec<u64>,
 ) -> Plot {
     let all = || nights.iter().flat_map(|night| of(night).iter());
-    let (Some(least), Some(most)) = (all().min(), all().max()) else {
+    let (Some(min_ms), Some(max_ms)) = (all().min(), all().max()) else {
         return Plot::empty(name, title, "No data for any of these nightly runs.");
     };
-    let axis = Axis::milliseconds((*least).max(1) as f64, (*most).max(1) as f64);
+    let axis = Axis::milliseconds((*min_ms).max(1) as f64, (*max_ms).max(1) as f64);
     let place = |ms: Option<u64>| ms.map(|ms| decade(ms.max(1) as f64));
     let lines = [
         Line {
@@ -174,10 +179,10 @@ fn durations(
     Plot::drawn(name, title, caption.to_owned(), draw(nights, axis, &lines))
 }
 
-/// Each night in the middle of its own stretch of the axis.
+/// The x axis, with each nightly run centered in its own interval.
 fn dates(nights: &[NightFigures]) -> Axis {
     let step = nights.len().div_ceil(DATES_MAX);
-    // Counted from the last, so that the night that is told of has its date.
+    // Count from the end, so that the latest nightly run always has a label.
     let ticks = (0..nights.len()).filter(|at| (nights.len() - 1 - at).is_multiple_of(step));
     let short = |name: &str| name.find('-').map_or(name, |at| &name[at + 1..]).to_owned();
     Axis {
@@ -198,10 +203,10 @@ fn draw(nights: &[NightFigures], y: Axis, lines: &[Line]) -> String {
     };
     frame::draw_on(&sheet, &legend, |chart| {
         for line in lines {
-            for stretch in unbroken(&line.values) {
+            for segment in contiguous_segments(&line.values) {
                 let style = line.colour.stroke_width(1);
-                chart.draw_series([PathElement::new(stretch.clone(), style)])?;
-                chart.draw_series(stretch.into_iter().map(|at| Mark {
+                chart.draw_series([PathElement::new(segment.clone(), style)])?;
+                chart.draw_series(segment.into_iter().map(|at| Mark {
                     shape: line.shape,
                     at,
                     colour: line.colour,
@@ -213,17 +218,17 @@ fn draw(nights: &[NightFigures], y: Axis, lines: &[Line]) -> String {
     })
 }
 
-/// The stretches of nights that have a value.
-fn unbroken(values: &[Option<f64>]) -> Vec<Vec<(f64, f64)>> {
-    let mut stretches = vec![Vec::new()];
+/// Splits a series into segments of consecutive values.
+fn contiguous_segments(values: &[Option<f64>]) -> Vec<Vec<(f64, f64)>> {
+    let mut segments = vec![Vec::new()];
     for (at, value) in values.iter().enumerate() {
-        match (value, stretches.last_mut()) {
-            (Some(value), Some(stretch)) => stretch.push((at as f64, *value)),
-            _ => stretches.push(Vec::new()),
+        match (value, segments.last_mut()) {
+            (Some(value), Some(segment)) => segment.push((at as f64, *value)),
+            _ => segments.push(Vec::new()),
         }
     }
-    stretches.retain(|stretch| !stretch.is_empty());
-    stretches
+    segments.retain(|segment| !segment.is_empty());
+    segments
 }
 
 #[cfg(test)]
@@ -231,11 +236,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_breaks_where_there_is_nothing_to_measure() {
+    fn a_line_breaks_at_missing_values() {
         assert_eq!(
-            unbroken(&[None, Some(1.0), Some(2.0), None, Some(3.0)]),
+            contiguous_segments(&[None, Some(1.0), Some(2.0), None, Some(3.0)]),
             [vec![(1.0, 1.0), (2.0, 2.0)], vec![(4.0, 3.0)]]
         );
-        assert!(unbroken(&[None]).is_empty());
+        assert!(contiguous_segments(&[None]).is_empty());
     }
 }

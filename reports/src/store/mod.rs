@@ -1,4 +1,5 @@
-//! The pages of `splitbrain serve`: what is in a store, and what a browser may make of the pages in it. They have no script.
+//! The pages of `splitbrain serve`, which contain no scripts, and the Content Security Policy for stored
+//! reports.
 
 use askama::Template;
 
@@ -10,104 +11,104 @@ use crate::results::RunVerdict;
 /// A page of the list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct List {
-    /// Where the store is.
+    /// The path of the store.
     pub store: String,
-    /// What is searched for; empty for all.
+    /// The search query. If it is empty, all entries match.
     pub query: String,
-    /// What all on the list is below; none where it is the whole store.
+    /// The parent of the listed entries, or `None` at the top level.
     pub above: Option<ListEntry>,
-    /// The folder of that, encoded as a part of a reference.
+    /// The directory of the parent, percent-encoded.
     pub below: Option<String>,
-    /// How much was found.
+    /// The number of entries that match the query.
     pub found: u64,
-    /// How much there is.
+    /// The total number of entries.
     pub of: u64,
     /// Which page this is, from 1.
     pub page: u64,
     /// How many pages there are.
     pub pages: u64,
-    /// What is on it.
+    /// The entries on this page.
     pub entries: Vec<ListEntry>,
 }
 
 /// A run, a comparison or a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListEntry {
-    /// Which of them: `run`.
+    /// The type of the entry, such as `run`.
     pub kind: &'static str,
     /// Its name.
     pub name: String,
-    /// When it began, for people.
+    /// The start time, formatted for display.
     pub time: String,
-    /// What was tested, on how many nodes, under which faults.
+    /// The system, node count and faults.
     pub about: String,
-    /// In which read modes.
+    /// The tested read modes.
     pub read_modes: String,
-    /// The verdict; none if it says none.
+    /// The verdict, if there is one.
     pub verdict: Option<RunVerdict>,
-    /// Why.
+    /// The reason for the verdict.
     pub reason: String,
     /// The ids of its failures.
     pub signatures: Vec<String>,
-    /// Its folder, from the store.
+    /// Its directory, relative to the store.
     pub path: String,
-    /// A reference to its page, encoded; none if there is none.
+    /// The URL of its report, if it has one.
     pub page: Option<String>,
-    /// A reference to its folder, encoded.
+    /// The URL of its directory.
     pub folder: String,
-    /// What belongs to it: the runs of a comparison.
+    /// Its children, such as the runs of a comparison.
     pub below: Option<Below>,
 }
 
-/// What belongs to an entry.
+/// The children of an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Below {
-    /// How much there is, and what became of it.
+    /// The number of children for each verdict.
     pub summary: String,
-    /// A reference to the list of it, encoded.
+    /// The URL of the full list of children.
     pub href: String,
-    /// Whether it is unfolded, as where a search has found it.
+    /// Whether the list is expanded, as it is when a child matches the query.
     pub is_open: bool,
-    /// Whether there is more than `entries`.
+    /// Whether `entries` is truncated.
     pub is_cut: bool,
-    /// What is listed below the entry.
+    /// The listed children.
     pub entries: Vec<ListEntry>,
 }
 
-/// A folder of the store.
+/// A directory in the store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Folder {
-    /// Its path from the store.
+    /// Its path, relative to the store.
     pub path: String,
-    /// The folders on the way to it, each with its name and a reference, encoded.
+    /// The breadcrumbs: the name and URL of each directory from the root to this one.
     pub ways: Vec<(String, String)>,
-    /// What lies in it.
+    /// Its entries.
     pub entries: Vec<FolderEntry>,
-    /// Whether there is more than is listed.
+    /// Whether the listing may be truncated.
     pub is_cut: bool,
 }
 
-/// Something in a folder.
+/// A directory entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FolderEntry {
     /// Its name.
     pub name: String,
-    /// A reference to it, encoded.
+    /// Its URL.
     pub href: String,
-    /// How long it is, in bytes; none for a folder.
+    /// Its size in bytes, if it is a regular file.
     pub length: Option<u64>,
 }
 
-/// A page that another version drew.
+/// A page that another version rendered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Other<'a> {
-    /// Its path from the store.
+    /// Its path, relative to the store.
     pub path: &'a str,
-    /// The folder that it is in.
+    /// The directory that contains it.
     pub folder: &'a str,
 }
 
-/// The list.
+/// Renders a page of the list.
 #[must_use]
 pub fn list_page(list: &List) -> String {
     let page = ListTemplate {
@@ -133,7 +134,7 @@ fn summary(list: &List) -> String {
     }
 }
 
-/// What lies in a folder.
+/// Renders a directory listing.
 #[must_use]
 pub fn folder_page(folder: &Folder) -> String {
     let page = FolderTemplate {
@@ -145,7 +146,7 @@ pub fn folder_page(folder: &Folder) -> String {
     page.render().expect("rendering into a String cannot fail")
 }
 
-/// What is shown in place of a page whose scripts are not this version's.
+/// Renders the notice that replaces a page whose scripts are not allowed.
 #[must_use]
 pub fn other_page(other: &Other<'_>) -> String {
     let page = OtherTemplate {
@@ -157,19 +158,20 @@ pub fn other_page(other: &Other<'_>) -> String {
     page.render().expect("rendering into a String cannot fail")
 }
 
-/// The policy of these pages: no script at all, and a form that asks this server.
+/// The Content Security Policy of these pages: no scripts, and forms submit only to this server.
 #[must_use]
 pub fn list_policy() -> String {
     assets::policy(&[], &assets::STORE_STYLES).replace("form-action 'none'", "form-action 'self'")
 }
 
-/// The policy of the pages that runs leave: the scripts and styles of this version and of released ones, and no other.
+/// The Content Security Policy of stored reports: only the scripts and styles of this version and of earlier
+/// releases.
 #[must_use]
 pub fn pages_policy() -> String {
     assets::stored_policy()
 }
 
-/// Whether that policy admits every script of a page.
+/// Whether [`pages_policy`] allows every script in the page.
 #[must_use]
 pub fn admits(html: &str) -> bool {
     let admitted = assets::admitted_scripts();
@@ -192,14 +194,14 @@ struct ListTemplate<'a> {
 }
 
 impl ListTemplate<'_> {
-    /// A reference to another page of the same search.
+    /// The URL of another page of the same search.
     fn turned(&self, page: u64) -> String {
         let below = self.list.below.as_ref();
         let below = below.map_or_else(String::new, |below| format!("below={below}&"));
         format!("/?{below}q={}&page={page}", self.encoded(&self.list.query))
     }
 
-    /// A text as a part of a reference.
+    /// Percent-encodes text as a URL component.
     #[expect(clippy::unused_self, reason = "templates call methods")]
     fn encoded(&self, text: &str) -> String {
         let encode = |byte: u8| match byte {
@@ -231,7 +233,7 @@ struct OtherTemplate<'a> {
 struct Row<'a> {
     entry: &'a ListEntry,
     badge: Badge,
-    /// What is listed below it.
+    /// The rows of its children.
     below: Vec<Row<'a>>,
 }
 
@@ -256,7 +258,7 @@ impl<'a> Row<'a> {
 }
 
 impl FolderEntry {
-    /// Its length for people.
+    /// Its size, formatted for display.
     fn size(&self) -> String {
         match self.length {
             None => String::new(),

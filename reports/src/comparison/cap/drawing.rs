@@ -1,34 +1,33 @@
-//! Places the marks: each has a lane of its own, so that neither marks nor names can lie on each other, however many
-//! there are.
+//! Lays out the CAP chart. Each mark has its own lane, so marks and labels never overlap.
 
 use askama::Template;
 use splitbrain_checker::consistency::Consistency;
 
 use crate::format::shorten;
 
-/// A way to read.
+/// A read mode.
 pub(super) struct Dot {
     /// The strongest model that held, if one is known.
     pub(super) held: Option<Consistency>,
-    /// The share of time in which it was answered by nodes without a quorum, 0 to 1.
+    /// Its availability at nodes without a quorum, from 0 to 1.
     pub(super) available: f64,
     pub(super) median_ms: f64,
     pub(super) kind: Kind,
     pub(super) name: String,
-    /// What stands behind the name.
+    /// The text after the name.
     pub(super) details: String,
-    /// What is shown when a pointer rests on it.
+    /// The tooltip.
     pub(super) title: String,
 }
 
-/// What the shape of a mark says.
+/// The meaning of a mark, which determines its shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The claim held.
     Kept,
     Broken,
     Undecided,
-    /// No way to read, but the place where the theorem allows none.
+    /// Not a read mode: the position that the CAP theorem rules out.
     RuledOut,
 }
 
@@ -44,15 +43,15 @@ impl Kind {
     }
 }
 
-/// The measures of a drawing, in its own units, which are pixels where there is room.
+/// The dimensions of a drawing in SVG units, which equal pixels at full size.
 #[derive(Clone, Copy)]
 struct Frame {
-    /// The class that says for which screens it is.
+    /// The CSS class that selects the screen widths for this layout.
     class: &'static str,
     width: f64,
-    /// What the share of time is of.
+    /// The label of the availability axis.
     axis: &'static str,
-    /// Whether there is room to say what a model asks for.
+    /// Whether there is room for a summary of each model.
     has_summaries: bool,
 }
 
@@ -62,7 +61,7 @@ const WIDE: Frame = Frame {
     axis: "availability in a minority partition →",
     has_summaries: true,
 };
-/// For telephones.
+/// The layout for phones.
 const NARROW: Frame = Frame {
     class: "narrow",
     width: 360.0,
@@ -78,7 +77,7 @@ const TOP: f64 = 42.0;
 const BOTTOM: f64 = 22.0;
 const HEADING: f64 = 24.0;
 const LANE: f64 = 20.0;
-/// What a lane is higher by where the text stands above the mark.
+/// The extra height of a lane whose text is above its mark.
 const TEXT_LINE: f64 = 16.0;
 /// Between the lanes of a model and the next model.
 const GAP: f64 = 8.0;
@@ -144,7 +143,7 @@ fn draw_in(frame: Frame, dots: &[Dot]) -> String {
     drawing.render().expect("rendering into a String cannot fail")
 }
 
-/// All models with a mark, the strongest first, and the lanes below each; and where the last one ends.
+/// Returns the models that have a mark, strongest first, their lanes, and the bottom of the last lane.
 fn place(frame: Frame, dots: &[Dot]) -> (Vec<Model>, Vec<Lane>, f64) {
     let (mut models, mut lanes, mut y) = (Vec::new(), Vec::new(), TOP);
     for held in Consistency::ALL.into_iter().map(Some).chain([None]) {
@@ -174,7 +173,7 @@ fn place(frame: Frame, dots: &[Dot]) -> (Vec<Model>, Vec<Lane>, f64) {
     (models, lanes, y)
 }
 
-/// The place of what always answers, and always with the newest value.
+/// The mark for a read mode that is both always available and linearizable.
 fn ruled_out() -> Dot {
     Dot {
         held: Some(Consistency::Linearizable),
@@ -188,14 +187,14 @@ fn ruled_out() -> Dot {
 }
 
 impl Frame {
-    /// The place of a share of time.
+    /// The x coordinate of an availability.
     fn x(self, share: f64) -> f64 {
         (SIDE + share * (self.width - 2.0 * SIDE)).round()
     }
 }
 
 impl Lane {
-    /// With the text right of the mark, else left of it, else above it: wherever all of it has room.
+    /// Places the text to the right of the mark, to its left, or above it: the first position where it fits.
     fn new(frame: Frame, dot: &Dot, y: f64) -> Self {
         let room = |width: f64, advance: f64| (width / advance).max(1.0) as usize;
         let name = shorten(&dot.name, room(frame.width - 4.0 * ADVANCE, NAME_ADVANCE));
@@ -224,7 +223,7 @@ impl Lane {
     }
 }
 
-/// The width of a text at most.
+/// An upper bound on the width of a label.
 fn width(name: &str, details: &str) -> f64 {
     let length = |text: &str| text.chars().count() as f64;
     let details = match length(details) {

@@ -1,5 +1,5 @@
-//! The CAP theorem, measured: how consistent each way to read was, against how much of the time it was answered by
-//! nodes that were cut off from the majority.
+//! The CAP chart: the consistency of each read mode against its availability at nodes that are partitioned
+//! from the majority.
 
 mod drawing;
 
@@ -22,13 +22,13 @@ const CAPTION: &str = "Each mark is a read mode. The horizontal axis is its avai
 
 /// The chart as the page shows it.
 pub(super) struct Cap {
-    /// Inline SVG; empty where there is nothing to draw.
+    /// Inline SVG. Empty if there is no data.
     pub(super) drawing: String,
     pub(super) caption: String,
 }
 
 impl Cap {
-    /// The chart over all clusters; none where the workload does not tell which models held.
+    /// The chart over all clusters, or `None` if the workload does not determine which models held.
     pub(super) fn new(summary: &Summary<'_>) -> Option<Self> {
         if !summary.tells_staleness || summary.lines.is_empty() {
             return None;
@@ -91,7 +91,7 @@ fn dot(line: &Line<'_>) -> Dot {
     }
 }
 
-/// A share in per cent, never rounded to nothing or all.
+/// Formats a percentage. Only exact values are shown as 0 or 100.
 fn percent(part: u64, all: u64) -> String {
     let most = if part < all { 99.9 } else { 100.0 };
     match part as f64 / all as f64 * 100.0 {
@@ -100,7 +100,7 @@ fn percent(part: u64, all: u64) -> String {
     }
 }
 
-/// Why there is nothing to draw, and what to do about it.
+/// Explains why the chart is empty, and how to get data for it.
 fn nothing(left_out: &[&Line<'_>]) -> String {
     if left_out.iter().any(|line| line.mode.is_overloaded) {
         return "Withheld, because the host was overloaded. Set a lower --rate, or stop other programs."
@@ -118,7 +118,7 @@ fn nothing(left_out: &[&Line<'_>]) -> String {
     )
 }
 
-/// That neither of two models is the stronger, where the order of the chart seems to say so.
+/// A note that two models are incomparable, if their order in the chart suggests otherwise.
 fn incomparable(dots: &[Dot]) -> Option<String> {
     let shown = |model: &Consistency| dots.iter().any(|dot| dot.held == Some(*model));
     let models: Vec<Consistency> = Consistency::ALL.into_iter().filter(shown).collect();
