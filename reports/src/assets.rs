@@ -1,4 +1,4 @@
-//! The page's own style and scripts, and the policy that admits them and nothing else.
+//! The embedded style sheets and scripts, and the Content Security Policy that allows only them.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ pub(crate) const CAMPAIGN_STYLES: [&str; 4] = [
     include_str!("../assets/print.css"),
 ];
 
-/// The scripts of a campaign's page, each after those that it uses.
+/// The scripts of a campaign's page, in dependency order.
 pub(crate) const CAMPAIGN_SCRIPTS: [&str; 6] = [
     include_str!("../assets/copy.js"),
     include_str!("../assets/window.js"),
@@ -45,7 +45,7 @@ pub(crate) const CAMPAIGN_SCRIPTS: [&str; 6] = [
     include_str!("../assets/campaign.js"),
 ];
 
-/// The scripts of a run's page, each after those that it uses.
+/// The scripts of a run's page, in dependency order.
 pub(crate) const SCRIPTS: [&str; 15] = [
     include_str!("../assets/copy.js"),
     include_str!("../assets/columns.js"),
@@ -73,7 +73,7 @@ pub(crate) const CHECK_STYLES: [&str; 5] = [
     include_str!("../assets/print.css"),
 ];
 
-/// The scripts of the page of a checked history, each after those that it uses.
+/// The scripts of the page of a checked history, in dependency order.
 pub(crate) const CHECK_SCRIPTS: [&str; 13] = [
     include_str!("../assets/columns.js"),
     include_str!("../assets/window.js"),
@@ -97,7 +97,7 @@ pub(crate) const STORE_STYLES: [&str; 3] = [
     include_str!("../assets/store.css"),
 ];
 
-/// The scripts of all pages that runs, comparisons and campaigns leave.
+/// The scripts of all stored pages: those of runs, comparisons and campaigns.
 fn all_scripts() -> Vec<&'static str> {
     [
         &SCRIPTS[..],
@@ -108,25 +108,25 @@ fn all_scripts() -> Vec<&'static str> {
     .concat()
 }
 
-/// Their style sheets.
+/// The style sheets of all stored pages.
 fn all_styles() -> Vec<&'static str> {
     [&STYLES[..], &COMPARISON_STYLES, &CAMPAIGN_STYLES, &CHECK_STYLES].concat()
 }
 
-/// The hashes of the files with this ending that released versions put into such pages, which are still in people's stores.
+/// The hashes of earlier releases' assets with this suffix. Existing stores still have pages that embed them.
 fn released(ending: &str) -> impl Iterator<Item = String> {
     let lines = include_str!("../assets/released.txt").lines();
     let lines = lines.filter(move |line| !line.starts_with('#') && line.ends_with(ending));
     lines.map(|line| line.split(' ').next().unwrap_or_default().to_owned())
 }
 
-/// The hashes of all scripts that a stored page may run: those of this version and of released ones.
+/// The hashes of all scripts that a stored page may run: those of this version and of earlier releases.
 pub(crate) fn admitted_scripts() -> BTreeSet<String> {
     let own = all_scripts().into_iter().map(hash);
     own.chain(released(".js")).collect()
 }
 
-/// The Content-Security-Policy of stored pages, whichever version drew them.
+/// The Content-Security-Policy of stored pages, whichever version rendered them.
 pub(crate) fn stored_policy() -> String {
     let styles: BTreeSet<String> = all_styles()
         .into_iter()
@@ -148,7 +148,7 @@ fn policy_of(scripts: &str, styles: &str) -> String {
     )
 }
 
-/// The hash of a script or a style sheet as a policy names it.
+/// The hash of a script or style sheet, in the format that a policy uses.
 pub(crate) fn hash(text: &str) -> String {
     format!("sha256-{}", STANDARD.encode(Sha256::digest(text.as_bytes())))
 }

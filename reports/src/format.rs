@@ -1,4 +1,4 @@
-//! Numbers as people read them, each with its unit.
+//! Formats numbers and units for display.
 
 /// `1,234,567`.
 pub(crate) fn count(n: u64) -> String {
@@ -13,7 +13,8 @@ pub(crate) fn count(n: u64) -> String {
     out
 }
 
-/// A quantity with three significant digits or all of its whole ones: `0.0123`, `4.56`, `78.9`, `12,345`.
+/// Formats a number with three significant digits, or all its integer digits: `0.0123`, `4.56`, `78.9`,
+/// `12,345`.
 pub(crate) fn quantity(x: f64) -> String {
     if !x.is_finite() {
         return "–".into();
@@ -51,7 +52,7 @@ pub(crate) fn duration_ms(ms: f64) -> String {
     }
 }
 
-/// A moment of the run, given in seconds from its start: `12.345 s`.
+/// Formats a timestamp, given in seconds from the start of the run: `12.345 s`.
 pub(crate) fn moment(seconds: f64) -> String {
     format!("{seconds:.3} s")
 }
@@ -61,7 +62,7 @@ pub(crate) fn plural(n: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(n), if n == 1 { one } else { many })
 }
 
-/// At most `most` characters, the last an ellipsis where some were cut.
+/// Truncates text to `most` characters, ending with an ellipsis if any were removed.
 pub(crate) fn shorten(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.to_owned();
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_have_thousands_apart() {
+    fn counts_have_thousands_separators() {
         assert_eq!(count(0), "0");
         assert_eq!(count(999), "999");
         assert_eq!(count(1_000), "1,000");
@@ -103,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_cut_between_characters() {
+    fn long_texts_are_truncated_at_character_boundaries() {
         assert_eq!(shorten("n1", 4), "n1");
         assert_eq!(shorten("größer", 4), "grö…");
     }

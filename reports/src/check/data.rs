@@ -1,4 +1,4 @@
-//! The one JSON document that the scripts of a checked history's page read.
+//! The JSON data that the scripts of a checked history's page read.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,16 @@ use super::report::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders};
 use crate::format::shorten;
 use crate::timeline::{Column, PackedColumn};
 
-/// The most ops that a page carries.
+/// The maximum number of ops embedded in a page.
 pub(super) const MAX_OPS: usize = 100_000;
-/// What the texts of all ops take together, in characters, about; and one of them, at most and at least.
+/// The approximate character budget for the texts of all ops, and the limits for a single op.
 const TEXT_CHARS: usize = 3_000_000;
 const TEXT_CHARS_MOST: usize = 300;
 const TEXT_CHARS_LEAST: usize = 24;
-/// The most characters of the name of an object or process.
+/// The maximum length of an object or process name, in characters.
 const NAME_CHARS: usize = 80;
-/// What all orders take together, in ops that they do not share: those of the smallest objects are left out.
+/// The budget for all linearizations, in ops outside their shared prefixes. Those of the smallest objects are
+/// omitted first.
 const MAX_ORDER_OPS: usize = 1_000_000;
 
 /// Bits of the `flags` column, read by `assets/history_ops.js`; the outcome is in bits 0 and 1.
@@ -47,18 +48,18 @@ pub(super) struct HistoryData {
     columns: BTreeMap<&'static str, PackedColumn>,
 }
 
-/// The orders of an object.
+/// The linearizations of an object.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Orders {
     object: u32,
     end: &'static str,
-    /// The row of the op that nothing explains.
+    /// The row of the op that cannot be linearized.
     culprit: Option<u32>,
     note: String,
     orders: Vec<Order>,
 }
 
-/// An order, as its beginning, shared with the first of its object, and what follows.
+/// A linearization, encoded as a prefix shared with the object's first one, and a suffix.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Order {
     shared: usize,
@@ -67,7 +68,7 @@ struct Order {
     state: String,
 }
 
-/// Strings by number, in the order in which they come.
+/// A string interner that numbers strings in order of first use.
 struct Names<'a> {
     numbers: BTreeMap<&'a str, u64>,
     names: Vec<String>,
@@ -92,7 +93,7 @@ impl<'a> Names<'a> {
     }
 }
 
-/// Which ops a page carries: a stretch of the history.
+/// The range of the history that the page embeds.
 pub(super) fn window(report: &CheckReport<'_>) -> std::ops::Range<usize> {
     let count = report.ops.len();
     if count <= MAX_OPS {
@@ -102,7 +103,7 @@ pub(super) fn window(report: &CheckReport<'_>) -> std::ops::Range<usize> {
         .counterexample
         .and_then(|found| found.ops.iter().find(|op| op.culprit));
     let at = culprit.and_then(|op| position(report.ops, op.index)).unwrap_or(0);
-    // Most of what led to it comes before it.
+    // The cause of a violation usually precedes it.
     let from = at.saturating_sub(MAX_OPS * 3 / 4).min(count - MAX_OPS);
     from..from + MAX_OPS
 }
@@ -118,7 +119,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
     let end = (ops.iter().flat_map(|op| [Some(op.start), op.end]).flatten().max()).unwrap_or(origin);
     let chars = (TEXT_CHARS / ops.len().max(1)).clamp(TEXT_CHARS_LEAST, TEXT_CHARS_MOST);
     let (mut processes, mut objects) = (Names::new(NAME_CHARS), Names::new(NAME_CHARS));
-    // Processes and objects have their lanes in the order of their names.
+    // The lanes of processes and objects are sorted by name.
     let mut names: Vec<&str> = ops.iter().map(|op| &*op.process).collect();
     in_order(&mut names);
     for name in names {
@@ -185,7 +186,7 @@ pub(super) fn build(report: &CheckReport<'_>, window: &std::ops::Range<usize>) -
     }
 }
 
-/// Numbers by their size, and before all other names.
+/// Sorts numeric names by value, before all other names.
 fn in_order(names: &mut Vec<&str>) {
     names.sort_by(|a, b| match (a.parse::<i128>(), b.parse::<i128>()) {
         (Ok(x), Ok(y)) => x.cmp(&y).then_with(|| a.cmp(b)),

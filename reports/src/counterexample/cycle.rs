@@ -1,28 +1,29 @@
-//! A cycle of transactions, drawn: they stand in a row, each with an arrow to the next, and the last one points back to the first.
+//! Renders a dependency cycle as a row of transactions, with an arrow from each to the next and from the last
+//! to the first.
 
 use askama::Template;
 
 use crate::results::CycleStep;
 
-/// The most transactions drawn; the reason has all of them.
+/// The maximum number of transactions drawn. The reason lists all of them.
 const MAX_DRAWN: usize = 12;
-/// From one transaction to the next.
+/// The distance between adjacent transactions.
 const APART: usize = 150;
-/// From the edge of the drawing to the middle of the nearest transaction.
+/// The distance from the edge of the drawing to the center of the nearest transaction.
 const MARGIN: usize = 30;
 
 #[derive(Template)]
 #[template(path = "cycle.svg", escape = "html")]
 struct Drawing<'a> {
     width: usize,
-    /// Each but the last with the middle of its transaction.
+    /// Every step but the last, with the x coordinate of its transaction's center.
     steps: Vec<(usize, &'a CycleStep)>,
     first_x: usize,
     last_x: usize,
     last: &'a CycleStep,
 }
 
-/// The cycle as inline SVG; `None` where there is none, or it is too long to be taken in.
+/// The cycle as inline SVG, or `None` if it is empty or too long to be legible.
 pub(super) fn draw(cycle: &[CycleStep]) -> Option<String> {
     let (last, steps) = cycle.split_last().filter(|_| cycle.len() <= MAX_DRAWN)?;
     let last_x = MARGIN + steps.len() * APART;

@@ -1,7 +1,8 @@
-//! The minimal counterexample, drawn: bars on process lanes, from invocation to completion, the culprit marked.
+//! Renders the minimal counterexample: one lane per process, one bar per op from invocation to completion,
+//! and a mark on the anomalous op.
 //!
-//! Order and overlap of the intervals are what the argument rests on, so these are exact; lengths are not to scale,
-//! or a read of half a millisecond would vanish beside the two seconds since the write that it missed.
+//! The order and overlap of the intervals prove the violation, so they are exact. Lengths are not to scale,
+//! because a 0.5 ms read would be invisible next to a gap of two seconds.
 
 use std::collections::BTreeSet;
 
@@ -12,18 +13,18 @@ use crate::format;
 use crate::report::Span;
 use crate::results::{Counterexample, CounterexampleOp};
 
-/// The most ops drawn; the table beneath has all of them.
+/// The maximum number of ops drawn. The table below the drawing lists all of them.
 const MAX_DRAWN: usize = 40;
-/// The measures across a drawing, in its own units.
+/// The horizontal dimensions of a drawing, in SVG units.
 #[derive(Clone, Copy)]
 struct Frame {
-    /// Of the whole.
+    /// The total width.
     width: f64,
     /// Where the lanes' names end and the bars begin.
     left: f64,
-    /// What stands before the number of a process.
+    /// The prefix of a process number.
     process: &'static str,
-    /// The class that says for which screens it is.
+    /// The CSS class that selects the screen widths for this layout.
     class: &'static str,
     shows: Shows,
 }
@@ -35,7 +36,7 @@ const WIDE: Frame = Frame {
     class: "wide",
     shows: Shows::Violation,
 };
-/// For telephones, which show all of it at once.
+/// The layout for phones, which fits without scrolling.
 const NARROW: Frame = Frame {
     width: 360.0,
     left: 48.0,
@@ -45,7 +46,7 @@ const NARROW: Frame = Frame {
 };
 /// Room at the right for the fading edge of ops that never ended.
 const RIGHT: f64 = 40.0;
-/// The most characters of the text of an op.
+/// The maximum length of an op's text, in characters.
 const TEXT_CHARS: usize = 100;
 const TOP: f64 = 34.0;
 const ROW: f64 = 40.0;
@@ -95,7 +96,7 @@ struct Tick {
     text: String,
 }
 
-/// Whether what an example shows breaks the claim or is permitted by it.
+/// Whether an example violates the claim or is permitted by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shows {
     Violation,
@@ -103,7 +104,7 @@ pub(crate) enum Shows {
 }
 
 impl Shows {
-    /// What marks the op in question.
+    /// The glyph that marks the anomalous op.
     pub(crate) fn glyph(self) -> &'static str {
         match self {
             Self::Violation => "✗",
@@ -125,7 +126,7 @@ pub(crate) fn draw(counterexample: &Counterexample, span: Span, shows: Shows) ->
     Some((drawings.concat(), ops.len()))
 }
 
-/// The ops, each followed by the node that answered it where that is known.
+/// The ops, with the responding node appended to each text if it is known.
 fn with_nodes(counterexample: &Counterexample) -> Vec<CounterexampleOp> {
     let mut ops = counterexample.ops.clone();
     for answered in &counterexample.answered {
@@ -192,7 +193,7 @@ fn nearest_to_culprit(ops: &[CounterexampleOp]) -> Vec<&CounterexampleOp> {
     nearest
 }
 
-/// Maps moments to places: in order, with long gaps shortened.
+/// Maps timestamps to x coordinates, preserving their order and compressing long gaps.
 struct Axis {
     frame: Frame,
     moments: Vec<u64>,
@@ -210,7 +211,7 @@ impl Axis {
         let mut at = 0.0;
         let mut places = vec![0.0];
         for pair in moments.windows(2) {
-            // Between a fixed share and a logarithm of the gap in its unit: a gap is always seen, none dominates.
+            // A constant plus the logarithm of the gap, so that every gap is visible and none dominates.
             at += 2.0 + ((pair[1] - pair[0]) as f64 / clock.unit()).ln_1p();
             places.push(at);
         }
@@ -240,7 +241,7 @@ fn finite_end(op: &CounterexampleOp) -> Option<u64> {
     op.returned_ns().map(|end| end.max(op.start_ns))
 }
 
-/// For each row of a lane, the place up to which it is taken.
+/// For each row of a lane, the x coordinate up to which it is occupied.
 type Rows = Vec<f64>;
 
 fn bar(op: &CounterexampleOp, axis: &Axis, rows: &mut Rows, lane_y: f64, clock: Clock) -> Bar {
@@ -298,7 +299,8 @@ fn bar(op: &CounterexampleOp, axis: &Axis, rows: &mut Rows, lane_y: f64, clock: 
     }
 }
 
-/// Moments along the top, as many as fit side by side: the first in seconds of the run, the others from there on.
+/// As many time labels as fit along the top. The first is in seconds of the run, and the others are relative
+/// to it.
 fn ticks(axis: &Axis, clock: Clock) -> Vec<Tick> {
     let mut ticks = Vec::new();
     let mut free_from = 0.0;
@@ -356,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn places_keep_the_order_of_moments() {
+    fn positions_preserve_the_order_of_timestamps() {
         let ops = [
             op(0, 5, Some(6), false),
             op(1, 6, Some(2_000_000_000), false),

@@ -23,7 +23,7 @@ impl Clock {
         }
     }
 
-    /// A moment: seconds of the history's clock, or the number of an event.
+    /// Formats a timestamp: seconds on the history's clock, or an event number.
     fn moment(self, at: u64) -> String {
         match self.is_untimed {
             true => format!("event {at}"),
@@ -31,7 +31,7 @@ impl Clock {
         }
     }
 
-    /// The time between two moments.
+    /// Formats the duration between two timestamps.
     fn length(self, from: u64, to: u64) -> String {
         let length = to.saturating_sub(from);
         match self.is_untimed {
@@ -40,7 +40,7 @@ impl Clock {
         }
     }
 
-    /// What is short: a microsecond, or an event.
+    /// The smallest unit of time: a microsecond or one event.
     fn unit(self) -> f64 {
         match self.is_untimed {
             true => 1.0,
@@ -52,7 +52,7 @@ impl Clock {
 /// The counterexample with its drawing and its table.
 pub(crate) struct CounterexampleView<'a> {
     pub(crate) found: &'a Counterexample,
-    /// Of which key and read mode it is.
+    /// Its key and read mode.
     pub(crate) about: String,
     pub(crate) drawing: String,
     pub(crate) cycle: Option<String>,

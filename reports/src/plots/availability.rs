@@ -1,4 +1,4 @@
-//! Availability: for the clients of each node, what share of their ops was ok.
+//! The availability plot: the fraction of `ok` ops at each node.
 
 use plotters::prelude::*;
 use splitbrain_checker::history::{Op, Outcome};
@@ -13,10 +13,10 @@ use crate::format;
 
 /// The height of a node's strip in pixels.
 const STRIP: u32 = 34;
-/// Shades between nothing ok and all ok.
+/// The number of shades between no `ok` ops and only `ok` ops.
 const SHADES: u64 = 5;
 
-/// What a window looked like to a node's clients.
+/// The availability of a node during a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cell {
     /// No op ended in it.
@@ -127,7 +127,7 @@ fn cell((ok, all): (u64, u64)) -> Cell {
     }
 }
 
-/// Draws the cells, equal neighbours as one.
+/// Draws the cells, merging equal neighbors.
 fn draw_strip(
     chart: &mut frame::Chart<'_, '_>,
     windows: Windows,

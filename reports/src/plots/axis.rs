@@ -11,7 +11,7 @@ use crate::format;
 pub(super) struct Axis {
     pub(super) low: f64,
     pub(super) high: f64,
-    /// Where a line and a label go, and the label.
+    /// The position and label of each grid line.
     pub(super) ticks: Vec<(f64, String)>,
 }
 
@@ -61,7 +61,7 @@ impl Axis {
         Self { low, high, ticks }
     }
 
-    /// Seconds since something, from before it on, with a label each half second.
+    /// Seconds relative to an event, including negative ones, with a label every half second.
     pub(super) fn since(low: f64, high: f64) -> Self {
         let halves = (low * 2.0).ceil() as i32..=(high * 2.0).floor() as i32;
         let ticks = halves.map(|half| f64::from(half) / 2.0).map(|x| {
@@ -97,12 +97,13 @@ impl Axis {
     }
 }
 
-/// The place of a duration on a logarithmic axis. What the clock could not resolve counts as a microsecond.
+/// The position of a duration on a logarithmic axis. Durations below the clock's resolution count as one
+/// microsecond.
 pub(super) fn decade(ms: f64) -> f64 {
     ms.clamp(1e-3, 1e9).log10()
 }
 
-/// The place of any other positive quantity.
+/// The position of any other positive value on a logarithmic axis.
 pub(super) fn log(value: f64) -> f64 {
     value.clamp(1e-12, 1e12).log10()
 }
@@ -170,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn time_since_something_counts_from_before_it() {
+    fn relative_time_axes_include_negative_times() {
         let axis = Axis::since(-1.0, 1.3);
         let labels: Vec<&str> = axis.ticks.iter().map(|tick| tick.1.as_str()).collect();
         assert_eq!(labels, ["−1 s", "−0.5 s", "0 s", "0.5 s", "1 s"]);

@@ -1,17 +1,17 @@
-//! Ops by window of time, and the outages that windows alone would blur.
+//! Groups ops into time windows, and finds outages at a finer resolution than the windows.
 
 use splitbrain_checker::history::{Op, Outcome};
 
 use super::frame::Scene;
 use crate::report::Span;
 
-/// The most windows that a plot is cut into: about three pixels each.
+/// The maximum number of windows in a plot, each about three pixels wide.
 const MAX_WINDOWS: u64 = 280;
-/// No window is shorter, or a rate would be that of a handful of ops.
+/// The minimum window length. A shorter window would contain too few ops for a rate.
 const SHORTEST_WINDOW_NS: u64 = 50_000_000;
-/// No gap between ok ops that is shorter counts as an outage.
+/// The minimum gap between `ok` ops that counts as an outage.
 const SHORTEST_OUTAGE_NS: u64 = 100_000_000;
-/// A gap counts as an outage only if it is so many times the usual one.
+/// A gap is an outage only if it is this many times the typical gap.
 const OUTAGE_FACTOR: u64 = 10;
 
 /// The windows of a run.
@@ -33,7 +33,7 @@ impl Windows {
         }
     }
 
-    /// The window that a moment falls into.
+    /// The window that contains a timestamp.
     pub(super) fn of(self, at_ns: u64) -> usize {
         let at = at_ns.saturating_sub(self.span.start_ns) / self.length_ns;
         usize::try_from(at).unwrap_or(usize::MAX).min(self.count - 1)
@@ -54,7 +54,7 @@ impl Windows {
     }
 }
 
-/// The moment at which an op counts: its end, or its invocation where no end was recorded.
+/// The timestamp of an op: its completion, or its invocation if no completion was recorded.
 pub(super) fn moment_ns(op: &Op) -> u64 {
     op.completed_ns.unwrap_or(op.invoked_ns)
 }
@@ -65,7 +65,7 @@ pub(super) fn latency_ms(op: &Op) -> Option<f64> {
         .map(|end| end.saturating_sub(op.invoked_ns) as f64 / 1e6)
 }
 
-/// A time without a single ok op although ops were attempted, exact and not rounded to windows.
+/// An interval in which ops were attempted but none succeeded. It is not rounded to windows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Outage {
     /// Seconds of the run.
@@ -99,7 +99,7 @@ pub(super) fn outages<'a>(scene: &Scene<'_>, ops: impl Iterator<Item = &'a Op>) 
     let mut gaps: Vec<u64> = moments.windows(2).map(|pair| pair[1] - pair[0]).collect();
     gaps.sort_unstable();
     let usual = gaps[gaps.len() / 2];
-    // With two gaps or fewer there is no telling what is usual.
+    // Two gaps or fewer are too few to estimate the typical one.
     let least = if gaps.len() < 3 {
         SHORTEST_OUTAGE_NS
     } else {

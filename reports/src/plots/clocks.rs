@@ -1,4 +1,4 @@
-//! Clocks: how far that of each node was off.
+//! The plot of each node's clock offset.
 
 use plotters::prelude::*;
 
@@ -10,12 +10,12 @@ use super::theme;
 use crate::format;
 use crate::results::NemesisEvent;
 
-/// How many stretches of time a node's line has at most; of each the least and the greatest offset are drawn.
+/// The maximum number of time buckets per node. The minimum and maximum offset of each are drawn.
 const STRETCHES: usize = 400;
-/// The least range of the axis, in milliseconds: right clocks are drawn as a flat line.
+/// The minimum range of the axis in milliseconds, so that accurate clocks appear as a flat line.
 const LEAST_MS: f64 = 1.0;
 
-/// A reading: seconds since the start, and milliseconds ahead (the middle of what is possible).
+/// A reading: seconds since the start, and the offset in milliseconds (the midpoint of its bounds).
 type Point = (f64, f64);
 
 /// A line for each node; `None` where no clock was read.
@@ -34,7 +34,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Option<Plot> {
         format!("{sign}{}", format::duration_ms(ms.abs()))
     });
     let colour = |at: usize| theme::SERIES[at % theme::SERIES.len()];
-    // What repeats a colour is dashed.
+    // A line that reuses a color is dashed.
     let dashed = |at: usize| at >= theme::SERIES.len();
     let legend = nodes.iter().enumerate().map(|(at, node)| {
         let more = if dashed(at) { " (dashed)" } else { "" };
@@ -89,7 +89,7 @@ fn line(scene: &Scene<'_>, node: &str) -> Vec<Point> {
     points.chunks(length).flat_map(extremes).collect()
 }
 
-/// The least and the greatest of some readings, in their order.
+/// The minimum and maximum of the readings, in time order.
 fn extremes(points: &[Point]) -> Vec<Point> {
     let by_value = |a: &&Point, b: &&Point| a.1.total_cmp(&b.1);
     let mut found: Vec<Point> = [points.iter().min_by(by_value), points.iter().max_by(by_value)]
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_many_readings_the_extremes_are_kept_in_order() {
+    fn downsampling_keeps_the_extremes_in_order() {
         let points = [(0.0, 1.0), (1.0, 9.0), (2.0, -3.0), (3.0, 2.0)];
         assert_eq!(extremes(&points), [(1.0, 9.0), (2.0, -3.0)]);
         assert_eq!(extremes(&points[..1]), [(0.0, 1.0)]);

@@ -1,4 +1,4 @@
-//! What all plots share: axes, a legend on top; and those of a run, time along the bottom and shaded fault bands.
+//! The parts common to all plots: axes and a legend, and for a run, a time axis and shaded fault bands.
 
 use plotters::chart::ChartContext;
 use plotters::coord::cartesian::Cartesian2d;
@@ -11,9 +11,9 @@ use super::theme;
 use crate::faults::Band;
 use crate::report::{RunData, Span};
 
-/// Width of a plot that has no reason for another, in pixels. The page scales it.
+/// The default width of a plot, in pixels. The page scales it.
 pub(super) const WIDTH: u32 = 960;
-/// Height of a plot that has no reason for another.
+/// The default height of a plot, in pixels.
 pub(super) const HEIGHT: u32 = 300;
 /// Room for the labels of the values.
 const LEFT: u32 = 76;
@@ -33,7 +33,7 @@ pub(super) type Backend<'b> = SVGBackend<'b>;
 pub(super) type Chart<'a, 'b> = ChartContext<'a, Backend<'b>, Cartesian2d<Axis, Axis>>;
 pub(super) type DrawResult = Result<(), Box<dyn std::error::Error>>;
 
-/// What every plot is drawn from.
+/// The input data of a run's plots.
 pub(super) struct Scene<'a> {
     pub(super) report: &'a RunData<'a>,
     pub(super) span: Span,
@@ -58,7 +58,7 @@ impl Entry {
     }
 }
 
-/// What a plot is drawn on.
+/// The size, margins and axes of a plot.
 pub(super) struct Sheet {
     pub(super) width: u32,
     pub(super) height: u32,
@@ -113,7 +113,7 @@ pub(super) fn draw(
     svg(|svg| try_draw(svg, &sheet, &legend, Box::new(bands), Box::new(series)))
 }
 
-/// What `draw` writes, or an SVG that says why it could not.
+/// The SVG that `draw` writes, or one with its error message.
 fn svg(draw: impl FnOnce(&mut String) -> DrawResult) -> String {
     let mut svg = String::new();
     match draw(&mut svg) {
@@ -164,7 +164,7 @@ fn try_draw(
     Ok(())
 }
 
-/// Shades the times at which a fault was in force, with its kind above where there is room.
+/// Shades the intervals in which faults were active, and labels each with its kind if there is room.
 fn draw_bands(chart: &mut Chart<'_, '_>, scene: &Scene<'_>, axis: &Axis) -> DrawResult {
     let seconds = scene.span.length_seconds();
     let mut named_up_to = 0.0;
@@ -235,7 +235,7 @@ fn draw_legend<'b>(
     Ok(())
 }
 
-/// An SVG that only says something.
+/// An SVG that contains only a message.
 pub(super) fn message(text: &str) -> String {
     let mut svg = String::new();
     {

@@ -14,7 +14,7 @@ use super::thin::{MAX_ORDINARY, Point, thin};
 use crate::format;
 use crate::timeline::refused;
 
-/// One ok op in so many is an outlier that thinning may not drop.
+/// The slowest of every this many `ok` ops are outliers, which downsampling must keep.
 const OUTLIER_ONE_IN: usize = 200;
 
 /// The latency of each op by the time of its invocation.
@@ -38,7 +38,7 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
     ];
     let svg = frame::draw(scene, HEIGHT + 60, &axis, &legend, |chart| {
         chart.draw_series(shown.iter().map(|point| {
-            let (shape, colour) = look(point.class);
+            let (shape, colour) = marker_style(point.class);
             let size = if shape == Shape::Dot { 1 } else { 2 };
             Mark {
                 shape,
@@ -70,10 +70,10 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
     Plot::drawn(name, title, caption, svg)
 }
 
-/// What is told apart: how the op ended, and whether it read (0), wrote (1) or compared (2).
+/// The series of an op: its outcome, and its action (0 read, 1 write, 2 cas).
 type Class = (Outcome, u8);
 
-fn look((outcome, action): Class) -> (Shape, RGBColor) {
+fn marker_style((outcome, action): Class) -> (Shape, RGBColor) {
     match (outcome, action) {
         (Outcome::Ok, 0) => (Shape::Dot, theme::OK),
         (Outcome::Ok, 1) => (Shape::Square, theme::OK),
@@ -152,7 +152,7 @@ pub(super) fn quantiles(scene: &Scene<'_>) -> Plot {
     let legend = lines.map(|(_, text, colour, _)| Entry::new(Shape::Line, colour, text));
     let svg = frame::draw(scene, HEIGHT, &axis, &legend, |chart| {
         for (q, _, colour, width) in lines {
-            for path in unbroken(windows, &by_window, q) {
+            for path in quantile_segments(windows, &by_window, q) {
                 chart.draw_series([PathElement::new(path, colour.stroke_width(width))])?;
             }
         }
@@ -166,8 +166,8 @@ pub(super) fn quantiles(scene: &Scene<'_>) -> Plot {
     Plot::drawn(name, title, caption, svg)
 }
 
-/// The steps of one quantile, broken where a window has no op.
-fn unbroken(windows: Windows, by_window: &[Vec<f64>], q: f64) -> Vec<Vec<(f64, f64)>> {
+/// The step function of one quantile, split at windows without ops.
+fn quantile_segments(windows: Windows, by_window: &[Vec<f64>], q: f64) -> Vec<Vec<(f64, f64)>> {
     let mut paths = vec![Vec::new()];
     for (at, window) in by_window.iter().enumerate() {
         let Some(ms) = quantile(window, q) else {

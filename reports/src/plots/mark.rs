@@ -1,4 +1,4 @@
-//! The marks of scatters and legends: shapes that tell series apart where colour alone must not.
+//! Marker shapes for scatter plots and legends, so that series are distinguishable without color.
 
 use std::iter::{Once, once};
 
@@ -21,7 +21,7 @@ pub(super) enum Shape {
     Area,
 }
 
-/// A mark at a place given in the coordinates `C`.
+/// A marker at a position in the coordinate system `C`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Mark<C> {
     pub(super) shape: Shape,

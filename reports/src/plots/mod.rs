@@ -1,4 +1,4 @@
-//! The plots of a run, drawn by `plotters` as SVG. Only this module knows of `plotters`.
+//! The plots of a run, rendered as SVG. Only this module depends on `plotters`.
 
 mod availability;
 mod axis;
@@ -24,15 +24,15 @@ use crate::report::RunData;
 /// One plot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plot {
-    /// Its name, fit for a file: `latency-raw`.
+    /// Its name, usable as a file name: `latency-raw`.
     pub name: &'static str,
     /// Its heading.
     pub title: &'static str,
     /// What is drawn and how it was binned or thinned, in a sentence or two.
     pub caption: String,
-    /// A whole SVG document in fixed colours on white.
+    /// A complete SVG document, with fixed colors on a white background.
     pub svg: String,
-    /// Whether there was nothing to draw. The SVG then says only that.
+    /// Whether there was no data. The SVG then contains only a message.
     pub empty: bool,
 }
 
@@ -58,8 +58,8 @@ impl Plot {
     }
 }
 
-/// All plots of a run, in the order of the page. A plot without data says so in place of axes; that of the clocks is there
-/// only if they were read, as they are where faults bend them.
+/// All plots of a run, in page order. A plot without data shows a message instead. The clock plot is included
+/// only if clocks were read, as they are under clock faults.
 #[must_use]
 pub fn plot_run(report: &RunData<'_>) -> Vec<Plot> {
     let bands = report.bands();

@@ -1,4 +1,4 @@
-//! Rate: how many ops a second ended how.
+//! The throughput plot: ops per second by outcome.
 
 use plotters::prelude::*;
 use splitbrain_checker::history::{Action, Op, Outcome};
@@ -30,7 +30,7 @@ fn series_of(op: &Op) -> usize {
     }
 }
 
-/// Ops a second by outcome and action.
+/// Ops per second by outcome and action.
 pub(super) fn plot(scene: &Scene<'_>) -> Plot {
     let (name, title) = ("rate", "Rate");
     let ops = &scene.report.history.ops;
@@ -97,7 +97,7 @@ fn draw_gaps(chart: &mut frame::Chart<'_, '_>, gaps: &[Outage], high: f64) -> fr
     Ok(())
 }
 
-/// `none`, or how many and how long at worst.
+/// The number of outages and the longest one, or `none`.
 fn summary(gaps: &[Outage]) -> String {
     let longest = gaps.iter().map(|gap| gap.length_ms()).fold(0.0, f64::max);
     match gaps.len() {

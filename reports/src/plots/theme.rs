@@ -1,4 +1,4 @@
-//! Colours and type of the plots. Each colour has one meaning, so that a page can exchange them for its own.
+//! Colors and fonts of the plots. Each color has one meaning, so a page can substitute its own theme.
 
 use plotters::style::{FontFamily, RGBColor, TextStyle};
 
@@ -12,8 +12,8 @@ pub(super) const INFO: RGBColor = RGBColor(0xb8, 0x8a, 0x00);
 pub(super) const FAIL: RGBColor = RGBColor(0x77, 0x77, 0x77);
 pub(super) const ALARM: RGBColor = RGBColor(0xb2, 0x18, 0x2b);
 
-/// Colours of series that are none of the above (after Okabe and Ito, apart for colour-blind readers, and legible
-/// on light and dark alike).
+/// Colors for other series, based on the Okabe-Ito palette. They are distinguishable with color blindness,
+/// and legible on light and dark backgrounds.
 pub(super) const SERIES: [RGBColor; 6] = [
     RGBColor(0xd5, 0x5e, 0x00),
     RGBColor(0x00, 0x9e, 0x73),
@@ -46,7 +46,8 @@ pub(super) fn text(pixels: f64, colour: &RGBColor) -> TextStyle<'_> {
     TextStyle::from((FontFamily::Name(FONTS), pixels * LINE_HEIGHT)).color(colour)
 }
 
-/// The SVG as it is put into a page: without what only a document of its own needs, its colours those of the page.
+/// Prepares an SVG for embedding: removes what only a standalone document needs, and substitutes the page's
+/// colors.
 pub(crate) fn for_page(svg: &str) -> String {
     let mut out = svg.replacen(" xmlns=\"http://www.w3.org/2000/svg\"", "", 1);
     for (RGBColor(r, g, b), property) in PROPERTIES {

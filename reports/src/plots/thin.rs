@@ -1,4 +1,4 @@
-//! Thinning of scatters. A point costs about 91 bytes of SVG, and a hundred thousand of them only overprint.
+//! Downsamples scatter plots. A point takes about 91 bytes of SVG, and most of 100,000 points would overlap.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -12,25 +12,25 @@ pub(super) struct Point<C> {
     pub(super) x: f64,
     pub(super) y: f64,
     pub(super) class: C,
-    /// Must not vanish: an `info` or `fail` op, a stale read, an outlier.
+    /// Whether the point must stay visible: an `info` or `fail` op, a stale read, or an outlier.
     pub(super) keep: bool,
 }
 
-/// Ordinary points drawn at most.
+/// The maximum number of ordinary points drawn.
 pub(super) const MAX_ORDINARY: usize = 4_000;
-/// Above so many points that must not vanish, those that would overlap are drawn as one.
+/// If more points than this must stay visible, overlapping ones are merged.
 const MAX_KEPT: usize = 6_000;
 /// The finest cell, as a share of the plot's width and height.
 const FINEST: f64 = 1.0 / WIDTH as f64;
 
-/// Thins out ordinary points evenly after dropping those that fall on a like one. Points to be kept are merged only
-/// with others of their class in the same small cell, so each of them is still marked where it was.
+/// Drops ordinary points that overlap one of the same class, and samples the rest evenly. Points with `keep`
+/// are merged only within their class and grid cell, so each position stays marked.
 pub(super) fn thin<C: Copy + Eq + Hash>(points: &[Point<C>], size: (f64, f64)) -> Vec<Point<C>> {
     let (kept, ordinary): (Vec<Point<C>>, Vec<Point<C>>) = points.iter().partition(|point| point.keep);
     let mut out = evenly(&one_per_cell(&ordinary, size, 2.0 * FINEST), MAX_ORDINARY);
     let mut merged = kept.clone();
     let mut cell = FINEST;
-    // Ends, since a cell as large as the plot holds one point of each class.
+    // The loop terminates, because a cell as large as the plot holds one point per class.
     while merged.len() > MAX_KEPT && cell < 1.0 {
         merged = one_per_cell(&kept, size, cell);
         cell *= 1.5;

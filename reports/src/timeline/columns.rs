@@ -6,10 +6,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
-/// The greatest magnitude that a JavaScript number holds exactly, less room for the zigzag's doubling.
+/// The largest magnitude that a JavaScript number represents exactly after zigzag encoding doubles it.
 const EXACT: u64 = 1 << 52;
 
-/// One column. A number too wide for a JavaScript number is stored as 0, and travels beside the column as text.
+/// One column. A value too large for a JavaScript number is stored as 0, and separately as a string.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Column {
     bytes: Vec<u8>,
@@ -17,7 +17,7 @@ pub(crate) struct Column {
     wide: BTreeMap<u32, String>,
 }
 
-/// A column as the page carries it.
+/// A column as it is embedded in the page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct PackedColumn {
     /// Base64 of the varints.
@@ -71,7 +71,7 @@ impl Column {
         self.bytes.push(n as u8);
     }
 
-    /// The column in the form that the page carries.
+    /// Encodes the column for the page.
     pub(crate) fn pack(&self) -> PackedColumn {
         PackedColumn {
             data: STANDARD.encode(&self.bytes),
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn unsigned_numbers_come_back() {
+    fn unsigned_numbers_round_trip() {
         let numbers = [0, 1, 127, 128, 16_383, 16_384, u64::from(u32::MAX), EXACT - 1];
         let mut column = Column::default();
         numbers.iter().for_each(|&n| column.push(n));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn signed_numbers_come_back() {
+    fn signed_numbers_round_trip() {
         let numbers = [0, -1, 1, -64, 64, i64::from(i32::MIN), 1 - EXACT as i64];
         let mut column = Column::default();
         numbers.iter().for_each(|&n| column.push_signed(n));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_too_wide_for_javascript_travel_as_text() {
+    fn numbers_too_large_for_javascript_are_stored_as_text() {
         let mut column = Column::default();
         column.push(u64::MAX);
         column.push_signed(i64::MIN);

@@ -1,4 +1,4 @@
-//! The one JSON document that the timeline's scripts read.
+//! The JSON data that the timeline's scripts read.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use crate::format::shorten;
 use crate::report::{ReadStaleness, RunData, Span};
 use crate::results::RunResults;
 
-/// What the texts of all ops take together, in characters, about; and one of them, at most and at least.
+/// The approximate character budget for the texts of all ops, and the limits for a single op.
 const TEXT_CHARS: usize = 3_000_000;
 const TEXT_CHARS_MOST: usize = 200;
 const TEXT_CHARS_LEAST: usize = 24;
@@ -26,11 +26,11 @@ pub(crate) struct TimelineData {
     end_us: u64,
     origin_ns: String,
     nodes: Vec<String>,
-    /// What the system calls the number of a leadership.
+    /// The system's name for a period of leadership, such as `term`.
     era: String,
     modes: Vec<String>,
     keys: Vec<String>,
-    /// The nodes in their order, each with the lanes of those that asked it.
+    /// The nodes in order, each with the lanes of its clients.
     groups: Vec<Group>,
     /// The client of each lane.
     clients: Vec<usize>,
@@ -38,7 +38,7 @@ pub(crate) struct TimelineData {
     culprits: Vec<usize>,
     members: Vec<usize>,
     stale: Vec<(usize, u64, f64)>,
-    /// What each op is, where they are none of registers.
+    /// The text of each op, if the ops are not register ops.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     texts: Vec<String>,
     columns: BTreeMap<&'static str, PackedColumn>,
@@ -56,7 +56,7 @@ struct FaultBand {
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Group {
-    /// Empty for ops that do not say whom they asked.
+    /// Empty for ops without a recorded node.
     node: String,
     /// The name of its group in the system file, if it is the first node of one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -65,7 +65,7 @@ struct Group {
     spans: Vec<(u64, u64, String, u64)>,
     /// The first of its lanes.
     first: usize,
-    /// How many there are.
+    /// The number of its lanes.
     lanes: usize,
 }
 
@@ -190,7 +190,7 @@ fn columns(
 }
 
 impl Columns {
-    /// Pushes what needs nothing but the op itself.
+    /// Appends the columns that depend only on the op.
     fn push_op(&mut self, op: &Op) {
         let (action, argument, replacement) = match op.action {
             Action::Read => (0, 0, 0),
@@ -263,7 +263,7 @@ fn fault_bands(report: &RunData<'_>, span: Span) -> Vec<FaultBand> {
     report.bands().into_iter().map(band).collect()
 }
 
-/// The nodes with their roles and lanes, and at last the lanes of ops that do not say whom they asked.
+/// The nodes with their roles and lanes, followed by the lanes of ops without a recorded node.
 fn groups(
     results: &RunResults,
     nodes: Vec<String>,
@@ -279,7 +279,7 @@ fn groups(
             role.term,
         )
     };
-    // Nodes that no role is known of come after the others.
+    // Nodes without a known role come last.
     let spans = roles
         .into_iter()
         .map(|(_, spans)| spans.into_iter().map(packed).collect());

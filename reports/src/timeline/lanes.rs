@@ -1,5 +1,5 @@
-//! The lanes of the timeline: below each node those of the clients that asked it. A client that goes from node to node has
-//! one below each, so that every op stands below the node that it was asked of.
+//! Assigns ops to timeline lanes, grouped by node. A client has a lane under each node that it used, so every
+//! op appears under the node that received it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +8,9 @@ use splitbrain_checker::history::{History, Op};
 /// Which lane each op is on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lanes {
-    /// For each of the history's nodes that was asked, its place among the nodes of the page.
+    /// The position on the page of each node that received an op.
     places: BTreeMap<u16, usize>,
-    /// The place of ops that do not say whom they asked: after all nodes.
+    /// The position for ops without a recorded node, which is after all nodes.
     unknown: usize,
     /// Node and client of each lane, in the order of the page.
     lanes: Vec<(usize, u64)>,
@@ -18,7 +18,7 @@ pub(crate) struct Lanes {
 }
 
 impl Lanes {
-    /// The lanes of `ops`. Nodes that were asked and are not among `nodes` are added to them.
+    /// The lanes of `ops`. Appends to `nodes` any missing node that received an op.
     pub(crate) fn new<'a>(
         history: &History,
         ops: impl Iterator<Item = &'a Op> + Clone,
@@ -61,7 +61,7 @@ impl Lanes {
         self.lanes.partition_point(|lane| *lane < place)
     }
 
-    /// The lanes below the node at this place: the first, and how many.
+    /// The first lane and the number of lanes of the node at this position.
     pub(crate) fn below(&self, node: usize) -> (usize, usize) {
         let first = self.lanes.partition_point(|lane| lane.0 < node);
         let end = self.lanes.partition_point(|lane| lane.0 <= node);
@@ -102,12 +102,13 @@ mod tests {
     }
 
     #[test]
-    fn each_op_is_below_the_node_that_it_was_asked_of() {
+    fn each_op_is_under_the_node_that_received_it() {
         let history = History {
             nodes: ["n1", "n2", "late"].map(str::to_owned).to_vec(),
             ..History::default()
         };
-        // Of three clients 0 stays with n2, also as process 3; 1 goes from n1 to a node that joined later; 2 is not told.
+        // Client 0 stays on n2, also as process 3. Client 1 moves from n1 to a node that joined later. Client
+        // 2 has no recorded node.
         let ops = [
             op(0, Some(1)),
             op(1, Some(0)),

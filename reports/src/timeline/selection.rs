@@ -1,4 +1,4 @@
-//! Which ops a page carries. Up to [`MAX_OPS`] it carries all; beyond, what a reader looks for is kept first.
+//! Selects the ops that a page embeds. Above [`MAX_OPS`], the most useful ones take priority.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,11 @@ use splitbrain_checker::history::{Action, History, Op, Outcome};
 
 use crate::report::{ReadStaleness, RunData};
 
-/// The most ops that a page carries: about 3 MB of it.
+/// The maximum number of ops embedded in a page. They take about 3 MB.
 pub(crate) const MAX_OPS: usize = 100_000;
 /// Ops of the counterexample's key kept on either side of each of its ops.
 const NEIGHBOURS: usize = 100;
-/// The share of slowest ok ops that count as outliers: one in so many.
+/// The slowest of every this many `ok` ops count as outliers.
 const OUTLIER_ONE_IN: usize = 1_000;
 
 /// The ops chosen, and what was left out.
@@ -31,9 +31,9 @@ pub(crate) struct Kept {
     pub(crate) of: usize,
 }
 
-/// Chooses at most `limit` ops: by class in the order of their worth, each class whole while there is room and
-/// otherwise thinned evenly, and a share of the room reserved for an even sample of the rest, so that the page still
-/// shows the ordinary course of the run.
+/// Selects at most `limit` ops. Classes are taken in priority order, completely if they fit and otherwise
+/// sampled evenly. Part of the limit is reserved for an even sample of the remaining ops, so that the page
+/// also shows normal operation.
 pub(crate) fn select(report: &RunData<'_>, limit: usize) -> Selection {
     let history = report.history;
     if history.ops.len() <= limit {
@@ -85,7 +85,7 @@ pub(crate) fn select(report: &RunData<'_>, limit: usize) -> Selection {
     }
 }
 
-/// Whether the op failed otherwise than by a compare that found another value, which is an answer like any other.
+/// Whether the op failed for a reason other than a cas mismatch, which is a normal result.
 pub(crate) fn refused(op: &Op) -> bool {
     op.outcome == Outcome::Fail && op.observed.is_none()
 }
@@ -100,7 +100,7 @@ fn positions(history: &History, keep: impl Fn(&Op) -> bool) -> Vec<usize> {
         .collect()
 }
 
-/// At most `room` of `items`, at even steps.
+/// An evenly spaced sample of at most `room` items.
 pub(crate) fn evenly<T: Copy>(items: &[T], room: usize) -> Vec<T> {
     if items.len() <= room {
         return items.to_vec();
@@ -117,7 +117,7 @@ fn stale_reads(history: &History, staleness: &[ReadStaleness]) -> Vec<usize> {
     rows.into_iter().filter(|&at| at < history.ops.len()).collect()
 }
 
-/// The counterexample's ops and those next to them: of their key, and above all its mutators.
+/// The counterexample's ops and nearby ops on the same key, especially updates.
 fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
     let Some(counterexample) = &report.results.counterexample else {
         return Vec::new();
@@ -272,14 +272,14 @@ mod tests {
     }
 
     #[test]
-    fn small_histories_are_kept_whole() {
+    fn small_histories_are_not_sampled() {
         let selection = selected(&history(), &[], 10_000);
         assert_eq!(selection.rows.len(), 10_000);
         assert!(selection.kept.is_empty());
     }
 
     #[test]
-    fn thinning_keeps_what_matters() {
+    fn sampling_keeps_high_priority_ops() {
         let history = history();
         let stale = [ReadStaleness {
             op_index: OpIndex(6_001),

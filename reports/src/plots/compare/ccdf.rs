@@ -1,4 +1,4 @@
-//! Of how many reads how stale they were at least: both axes logarithmic, since staleness has a long tail.
+//! The complementary CDF of read staleness. Both axes are logarithmic, because staleness has a long tail.
 
 use plotters::prelude::*;
 
@@ -79,7 +79,7 @@ fn draw(
     Plot::drawn(name, title, caption, svg)
 }
 
-/// A share as people say it.
+/// Formats a fraction as an axis label.
 fn share(share: f64) -> String {
     match share {
         s if s > 0.99 => "all".into(),
@@ -88,7 +88,7 @@ fn share(share: f64) -> String {
     }
 }
 
-/// The corners of the falling stairs, from the left edge on.
+/// The corners of the step function, starting at the left edge.
 fn steps(curve: &[(f64, f64)], left: f64) -> Vec<(f64, f64)> {
     let mut corners = Vec::new();
     let mut from = left;
@@ -105,13 +105,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stairs_fall_at_each_value() {
+    fn the_curve_steps_down_at_each_value() {
         let corners = steps(&[(1.0, 0.1), (10.0, 0.01)], -1.0);
         assert_eq!(corners, [(-1.0, -1.0), (0.0, -1.0), (0.0, -2.0), (1.0, -2.0)]);
     }
 
     #[test]
-    fn shares_are_said_in_words_that_fit() {
+    fn fractions_have_readable_labels() {
         assert_eq!(share(1.0), "all");
         assert_eq!(share(0.01), "1 %");
         assert_eq!(share(0.001), "0.1 %");

@@ -23,8 +23,8 @@ const SHAPES: [Shape; 6] = [
     Shape::HollowSquare,
 ];
 
-/// The plots of one shape of the cluster, in the order of the page. A plot without data says so in place of axes; what the workload does
-/// not tell has none.
+/// The plots of one cluster shape, in page order. A plot without data shows a message instead. Plots of
+/// metrics that the workload does not measure are omitted.
 pub(crate) fn plots(setting: &Setting) -> Vec<Plot> {
     let around_cuts = [strips::with_quorum(setting), strips::without_quorum(setting)];
     let mut plots = Vec::new();
@@ -39,7 +39,7 @@ pub(crate) fn plots(setting: &Setting) -> Vec<Plot> {
     plots
 }
 
-/// How a row is marked in all plots of its setting: no two of the first 36 alike.
+/// The marker of a row in all plots of its setting. The first 36 are distinct.
 fn style(row: usize) -> (Shape, RGBColor) {
     let count = SHAPES.len();
     (
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_are_told_apart() {
+    fn rows_have_distinct_markers() {
         let styles: HashSet<String> = (0..36).map(|row| format!("{:?}", style(row))).collect();
         assert_eq!(styles.len(), 36);
     }

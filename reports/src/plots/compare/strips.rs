@@ -1,4 +1,5 @@
-//! Availability around a cut: a strip for each read mode, shaded by the share of nodes that were served.
+//! Availability around the start of a partition: a strip for each read mode, shaded by the fraction of nodes
+//! that served requests.
 
 use plotters::prelude::*;
 
@@ -16,7 +17,7 @@ const STRIP: u32 = 26;
 /// The average advance of a character of the labels, in pixels.
 const ADVANCE: u32 = 7;
 
-/// To clients of nodes that reached a quorum.
+/// Availability at nodes that could reach a quorum.
 pub(super) fn with_quorum(setting: &Setting) -> Plot {
     draw(
         setting,
@@ -26,7 +27,7 @@ pub(super) fn with_quorum(setting: &Setting) -> Plot {
     )
 }
 
-/// To clients of nodes that did not.
+/// Availability at nodes that could not reach a quorum.
 pub(super) fn without_quorum(setting: &Setting) -> Plot {
     draw(
         setting,
@@ -95,7 +96,7 @@ fn draw(
     Plot::drawn(plot_name, title, caption, svg)
 }
 
-/// The style of a cell; none where nobody asked.
+/// The style of a cell, or `None` if there were no requests.
 fn shade(slots: Slots) -> Option<ShapeStyle> {
     slots.share().map(|share| match slots.served {
         0 => theme::FAIL.filled(),
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_served_to_all_has_the_full_shade() {
+    fn the_darkest_shade_requires_full_availability() {
         let shade = |served, total| shade(Slots { served, total }).map(|style| style.color.alpha());
         assert_eq!(shade(0, 0), None);
         assert_eq!(shade(7, 7), Some(1.0));

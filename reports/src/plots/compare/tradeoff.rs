@@ -1,4 +1,4 @@
-//! What staleness buys: how long reads took against how stale they were at worst.
+//! The plot of read latency against maximum staleness.
 
 use plotters::prelude::*;
 
@@ -45,7 +45,7 @@ pub(super) fn plot(setting: &Setting) -> Plot {
         for (at, row) in &rows {
             let (shape, colour) = style(*at);
             let height = worst(row).map_or_else(
-                // Those that were never stale stand one above the other, within their own band.
+                // Rows without stale reads are stacked in a separate band.
                 || floor + place(&fresh, *at) * 0.8 + 0.1,
                 decade,
             );
@@ -71,7 +71,7 @@ pub(super) fn plot(setting: &Setting) -> Plot {
     Plot::drawn(NAME, TITLE, caption, svg)
 }
 
-/// Decades of milliseconds above a band for what was never stale, and where that band begins.
+/// A logarithmic axis of milliseconds above a band for rows without stale reads, and the start of that band.
 fn axis(low_ms: f64, high_ms: f64) -> (Axis, f64) {
     let (low_ms, high_ms) = if low_ms.is_finite() {
         (low_ms, high_ms)
@@ -85,7 +85,7 @@ fn axis(low_ms: f64, high_ms: f64) -> (Axis, f64) {
     (axis, floor)
 }
 
-/// Where the row `at` stands among `rows`, 0 to 1.
+/// The relative position of the row `at` in `rows`, from 0 to 1.
 fn place(rows: &[usize], at: usize) -> f64 {
     let number = rows.iter().position(|row| *row == at).unwrap_or(0);
     number as f64 / rows.len().max(1) as f64
