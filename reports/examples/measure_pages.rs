@@ -1,4 +1,5 @@
-//! Measures a page in a headless Chromium: how soon it is painted and usable, and how fast it answers.
+//! Measures a page in headless Chromium: the time to first paint, the time until it is usable, and its
+//! responsiveness.
 //!
 //! `cargo run -p splitbrain-reports --example measure_pages -- run|campaign PAGE.html [TIMES]`
 
@@ -14,7 +15,7 @@ use std::{env, fs};
 use browser::Browser;
 use serde_json::json;
 
-/// For how long the page is zoomed, and how far apart the turns of the wheel are, in milliseconds.
+/// The duration of the zoom test and the interval between wheel events, in milliseconds.
 const ZOOM_MS: u64 = 4_000;
 const TURN_MS: u64 = 16;
 
@@ -83,8 +84,8 @@ fn measure_run(browser: &mut Browser, page: &Path) {
     }
 }
 
-/// Turns the wheel or drags on the canvas each frame, as fast as frames come, and tells how fast they did. Each frame
-/// counts only after the page has drawn: its own callback was asked for before ours.
+/// Sends a wheel or drag event to the canvas on every frame, and reports the frame rate. A frame counts only
+/// after the page has drawn it, because the page's callback was registered first.
 fn drive(way: &str) -> String {
     format!(
         "new Promise((done) => {{

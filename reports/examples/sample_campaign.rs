@@ -1,4 +1,4 @@
-//! Writes the page of a made-up campaign, to look at while working on it.
+//! Writes the page of a synthetic campaign, as a preview during development.
 //!
 //! `cargo run -p splitbrain-reports --example sample_campaign -- OUT.html [NIGHTS] [UNITS]`
 

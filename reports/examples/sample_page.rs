@@ -1,4 +1,4 @@
-//! Writes the page and the plots of a made-up run, to look at while working on them.
+//! Writes the page and plots of a synthetic run, as a preview during development.
 //!
 //! `cargo run -p splitbrain-reports --example sample_page -- OUT_DIR [violation|pass|unknown|harness-error|empty|hostile|wide] [OPS]`
 
@@ -14,23 +14,26 @@ use splitbrain_reports::plot_run;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = env::args().skip(1);
-    let folder = PathBuf::from(arguments.next().ok_or("name the folder to write to")?);
+    let directory = PathBuf::from(arguments.next().ok_or("name the folder to write to")?);
     let kind = arguments.next().unwrap_or_else(|| "violation".into());
     let ops = arguments.next().map_or(Ok(20_000), |text| text.parse())?;
     let run = match kind.as_str() {
         "empty" => sample_run::empty(),
         "hostile" => sample_run::hostile(),
         // Each process on a lane of its own, as in a history of unknown concurrency.
-        "wide" => sample_run::MadeUp {
+        "wide" => sample_run::SyntheticRun {
             concurrency: 0,
             ..sample_run::run(7, ops)
         },
-        _ => sample_run::run(7, ops).judged(&kind),
+        _ => sample_run::run(7, ops).with_verdict(&kind),
     };
-    fs::create_dir_all(folder.join("plots"))?;
-    fs::write(folder.join("report.html"), run_page(&run.report()))?;
+    fs::create_dir_all(directory.join("plots"))?;
+    fs::write(directory.join("report.html"), run_page(&run.report()))?;
     for plot in plot_run(&run.report()) {
-        fs::write(folder.join("plots").join(format!("{}.svg", plot.name)), plot.svg)?;
+        fs::write(
+            directory.join("plots").join(format!("{}.svg", plot.name)),
+            plot.svg,
+        )?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The campaign page: whole, small enough, deaf to what a run says, and in a browser quick and usable by keys alone.
+//! Tests of the campaign page: content, size, escaping, and speed and keyboard use in a browser.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use splitbrain_reports::results::RunVerdict;
 use crate::browser;
 use crate::sample_campaign;
 
-/// All that has ever ended an element or begun one where nobody wanted it.
+/// Text that would inject markup if it were not escaped.
 const MARKUP: &str = "\"'`></title></textarea></script><script>window.injected=1</script><!--<img src=x \
                       onerror=window.injected=2>--!><svg onload=window.injected=3>\u{2028}\u{2029}\u{0}&lt;{{7*7}}javascript:window.injected=4";
 
@@ -20,7 +20,7 @@ fn data(html: &str) -> Value {
 }
 
 #[test]
-fn verdict_and_what_is_new_come_first_and_all_parts_are_there() {
+fn verdict_and_new_failures_come_first_and_all_sections_are_present() {
     let campaign = sample_campaign::campaign(5, 60);
     let html = campaign_page(&campaign);
     let order = [
@@ -79,7 +79,7 @@ fn neither_unknown_nor_what_was_not_run_looks_like_a_pass() {
 }
 
 #[test]
-fn no_text_of_a_campaign_is_markup() {
+fn all_campaign_text_is_escaped() {
     let html = campaign_page(&sample_campaign::hostile(MARKUP));
     let honest = campaign_page(&sample_campaign::campaign(2, 24));
     for markup in [
@@ -128,7 +128,7 @@ fn the_page_fetches_nothing_and_admits_its_own_scripts_only() {
 }
 
 #[test]
-fn ten_thousand_units_have_room_and_of_more_the_oldest_passes_are_left_out() {
+fn ten_thousand_units_fit_and_the_oldest_passes_are_omitted_beyond_that() {
     let html = campaign_page(&sample_campaign::campaign(30, 334));
     assert!(html.len() < 5_000_000, "{} bytes", html.len());
     assert!(!html.contains("Oldest runs omitted"));
@@ -151,7 +151,7 @@ fn ten_thousand_units_have_room_and_of_more_the_oldest_passes_are_left_out() {
 }
 
 #[test]
-fn a_violation_without_a_signature_is_never_said_to_be_none() {
+fn a_violation_without_a_signature_is_still_reported() {
     let mut campaign = sample_campaign::campaign(2, 60);
     campaign.failures.clear();
     let html = campaign_page(&campaign);
@@ -167,7 +167,7 @@ fn a_violation_without_a_signature_is_never_said_to_be_none() {
 }
 
 #[test]
-fn a_campaign_of_nothing_has_a_page() {
+fn an_empty_campaign_has_a_page() {
     let mut campaign = sample_campaign::campaign(1, 0);
     campaign.failures.clear();
     let html = campaign_page(&campaign);
@@ -185,8 +185,8 @@ const READY: &str = "window.campaign && document.querySelector('#run-rows tr')";
 #[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_injected() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("campaign.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::hostile(MARKUP))).unwrap();
     browser.open_file(&page, READY);
     browser.eval("document.querySelector('button[data-signature]').click()");
@@ -207,8 +207,8 @@ fn in_a_browser_nothing_is_injected() {
 fn in_a_browser_nights_cells_filters_and_sorting_agree_with_the_data() {
     let mut browser = browser::start(1280, 900);
     let campaign = sample_campaign::campaign(9, 120);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("campaign.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("campaign.html");
     fs::write(&page, campaign_page(&campaign)).unwrap();
     browser.open_file(&page, "document.getElementById('matrix-table')");
     browser.wait(READY);
@@ -289,8 +289,8 @@ fn in_a_browser_nights_cells_filters_and_sorting_agree_with_the_data() {
 #[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_wider_than_a_narrow_screen() {
     let mut browser = browser::start(400, 800);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("campaign.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::campaign(30, 60))).unwrap();
     browser.open_file(&page, READY);
     assert_eq!(browser.eval("document.documentElement.scrollWidth"), 400);
@@ -298,13 +298,13 @@ fn in_a_browser_nothing_is_wider_than_a_narrow_screen() {
     assert_eq!(browser.eval(newest), true, "the newest nights are in sight");
 }
 
-/// Chromium leaves a button out of the heads that it repeats on each page.
+/// Chromium omits buttons from the table headers that it repeats on each printed page.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_the_heads_of_tables_on_paper_are_no_buttons() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("campaign.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("campaign.html");
     fs::write(&page, campaign_page(&sample_campaign::campaign(5, 60))).unwrap();
     browser.open_file(
         &page,

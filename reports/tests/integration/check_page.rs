@@ -1,4 +1,4 @@
-//! The page of a checked history: whole, small enough, and deaf to what a file says.
+//! Tests of the page of a checked history: content, size and escaping.
 
 use splitbrain_checker::history::Outcome;
 use splitbrain_reports::check::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders, CheckedStep};
@@ -51,7 +51,7 @@ fn data(html: &str) -> serde_json::Value {
     serde_json::from_str(rest.split_once("</script>").expect("its end").0).expect("JSON")
 }
 
-/// Long texts that all differ, and an order of all ops: the worst that the limit of ops allows.
+/// The worst case within the op limit: long, distinct texts and a linearization of all ops.
 #[test]
 fn a_hundred_thousand_ops_stay_below_ten_megabytes() {
     let ops: Vec<CheckedOp> = (0..100_000)
@@ -72,7 +72,7 @@ fn a_hundred_thousand_ops_stay_below_ten_megabytes() {
 }
 
 #[test]
-fn beyond_that_the_page_says_what_it_carries() {
+fn a_truncated_page_states_which_ops_it_shows() {
     let ops: Vec<CheckedOp> = (0..150_000).map(|at| op(at, "read")).collect();
     let example = Counterexample {
         read_mode: String::new(),
@@ -116,7 +116,7 @@ fn beyond_that_the_page_says_what_it_carries() {
 }
 
 #[test]
-fn nothing_of_a_file_is_markup() {
+fn all_text_from_the_file_is_escaped() {
     let hostile = CheckedOp {
         process: MARKUP.into(),
         object: MARKUP.into(),
@@ -243,14 +243,14 @@ fn every_step_of_a_cycle_has_its_reasons() {
     assert!(html.contains(told), "{html}");
 }
 
-/// Tells every text that is drawn on a canvas, and from where to where.
+/// Records each text that is drawn on a canvas, with its extent.
 const LISTEN: &str = "window.drawn = []; const paint = CanvasRenderingContext2D.prototype.fillText; \
     CanvasRenderingContext2D.prototype.fillText = function (text, x, y, most) { \
       const wide = this.measureText(text).width, from = { center: x - wide / 2, right: x - wide }[this.textAlign] ?? x; \
       window.drawn.push({ text, from, to: from + wide, y: Math.round(y) }); \
       return most === undefined ? paint.call(this, text, x, y) : paint.call(this, text, x, y, most); };";
 
-/// Short bars show how their op begins, and no number of a linearization covers that.
+/// Short bars show the start of their op's text, and linearization numbers do not cover it.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn labels_of_ops_can_be_read() {
@@ -272,8 +272,8 @@ fn labels_of_ops_can_be_read() {
         end: CheckedEnd::Linearizable,
         orders: vec![((0..12).collect(), String::new())],
     }];
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("page.html");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("page.html");
     std::fs::write(&file, check_page(&report(&ops, &orders))).unwrap();
     browser.call(
         "Page.addScriptToEvaluateOnNewDocument",
@@ -304,7 +304,7 @@ fn labels_of_ops_can_be_read() {
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
 
-/// On a telephone the whole drawing is in sight, from its beginning.
+/// On a phone, the entire drawing is visible from its start.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn the_counterexample_fits_any_screen() {
@@ -318,8 +318,8 @@ fn the_counterexample_fits_any_screen() {
         counterexample: Some(&example),
         ..report(&ops, &[])
     };
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("page.html");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("page.html");
     std::fs::write(&file, check_page(&page)).unwrap();
     for width in [400, 1280] {
         let mut browser = browser::start(width, 900);

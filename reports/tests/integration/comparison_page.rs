@@ -1,4 +1,4 @@
-//! What holds for every comparison page.
+//! Tests of the comparison page.
 
 use splitbrain_reports::comparison::{
     AroundCut, Availability, Cell, Comparison, Contestant, Example, Outcome, Row, Run, Scenario, Setting,
@@ -164,7 +164,7 @@ fn comparison() -> Comparison {
     }
 }
 
-/// The page without what is the same on all: scripts, styles and their hashes; and without the shapes of plots.
+/// The page without its scripts, styles, hashes and plot shapes.
 fn essence(page: &str) -> String {
     let mut out = page.to_owned();
     for (open, close) in [
@@ -194,9 +194,9 @@ fn every_plot_is_drawn_where_there_is_something_to_draw() {
     assert!(!page.contains("No read was provably stale"));
 }
 
-/// Of other workloads nobody can tell how stale reads were, nor which writes were lost.
+/// Only register workloads measure staleness and lost writes.
 #[test]
-fn what_only_registers_tell_is_left_out_of_other_workloads() {
+fn register_metrics_are_omitted_for_other_workloads() {
     let mut sets = comparison();
     sets.workload = "set".into();
     for row in &mut sets.settings[0].rows {
@@ -219,7 +219,7 @@ fn what_only_registers_tell_is_left_out_of_other_workloads() {
     );
 }
 
-/// Comparisons of the first release were all of registers, and did not say so.
+/// The first release compared only registers, and did not record the workload.
 #[test]
 fn a_comparison_without_a_workload_is_of_registers() {
     let mut json = serde_json::to_value(comparison()).unwrap();
@@ -228,7 +228,7 @@ fn a_comparison_without_a_workload_is_of_registers() {
 }
 
 #[test]
-fn nothing_to_show_is_said_in_words() {
+fn missing_data_is_explained() {
     let mut empty = comparison();
     empty.faults_scheduled = 0;
     empty.settings[0].rows = vec![Row {
@@ -351,7 +351,7 @@ fn only_untested_cells_are_named_as_untested() {
     );
 }
 
-/// What is said at the top, without markup.
+/// The summary sentences, without markup.
 fn said(comparison: &Comparison) -> Vec<String> {
     sentences(&comparison_page(comparison))
 }
@@ -388,7 +388,7 @@ fn the_guarantee_is_the_claim_even_if_a_stronger_model_held() {
 }
 
 #[test]
-fn the_summary_says_what_was_kept_and_at_what_price() {
+fn the_summary_states_guarantees_and_costs() {
     let mut all = comparison();
     assert_eq!(
         said(&all),
@@ -446,7 +446,7 @@ fn cap(comparison: &Comparison) -> String {
 }
 
 #[test]
-fn the_cap_chart_tells_what_held_what_broke_and_what_is_not_known() {
+fn the_cap_chart_shows_valid_violated_and_unknown_claims() {
     let mut all = comparison();
     let chart = cap(&all);
     assert!(
@@ -484,7 +484,7 @@ fn the_cap_chart_tells_what_held_what_broke_and_what_is_not_known() {
     );
 }
 
-/// What sticks out of the chart that is shown, and which of its texts and marks lie on each other.
+/// Finds the texts and marks of the visible chart that overflow it or overlap.
 const COLLISIONS: &str = "(() => {
     const chart = [...document.querySelectorAll('svg.cap')].find(svg => svg.getBoundingClientRect().width > 0);
     const shapes = [...chart.querySelectorAll('text, circle, path')].map(shape => [shape.textContent, shape.getBBox()]);
@@ -510,8 +510,8 @@ fn forty_ways_to_read_do_not_collide_in_the_cap_chart() {
         ..row("", models[at as usize / 10], at / 10 * 123)
     });
     many.settings[0].rows = rows.collect();
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("comparison.html");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("comparison.html");
     std::fs::write(&path, comparison_page(&many)).unwrap();
     for (width, height) in [(1280, 720), (390, 844)] {
         let mut browser = browser::start(width, height);
@@ -520,7 +520,7 @@ fn forty_ways_to_read_do_not_collide_in_the_cap_chart() {
     }
 }
 
-/// With all that two systems offer, on the screen of a laptop; and on that of a phone nothing sticks out.
+/// All read modes of two systems fit on a laptop screen, and nothing overflows on a phone.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn the_summary_fits_one_screen() {
@@ -550,8 +550,8 @@ fn the_summary_fits_one_screen() {
     all.settings[0].rows = rows("raft", &modes);
     let observed = ["quorum", "sync-local", "local", "observer-local"];
     all.settings[0].rows.extend(rows("zab", &observed));
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("comparison.html");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("comparison.html");
     std::fs::write(&path, comparison_page(&all)).unwrap();
     for (width, height) in [(1280, 720), (390, 844)] {
         let mut browser = browser::start(width, height);
@@ -600,7 +600,7 @@ fn hostile_strings_never_become_markup() {
 }
 
 #[test]
-fn pages_fetch_nothing_and_link_only_beside_themselves() {
+fn pages_fetch_nothing_and_have_only_relative_links() {
     let page = comparison_page(&comparison());
     let lower = page.to_lowercase();
     for reference in [
@@ -631,7 +631,7 @@ fn pages_fetch_nothing_and_link_only_beside_themselves() {
 }
 
 #[test]
-fn a_broken_claim_and_a_lost_write_catch_the_eye() {
+fn a_violated_claim_and_a_lost_write_are_highlighted() {
     let mut broken = comparison();
     broken.verdict = RunVerdict::Violation;
     broken.settings[0].rows[0].verdict = ClaimVerdict::Invalid;
@@ -644,7 +644,7 @@ fn a_broken_claim_and_a_lost_write_catch_the_eye() {
 }
 
 #[test]
-fn a_comparison_survives_its_file() {
+fn a_comparison_round_trips_through_json() {
     let json = serde_json::to_string(&comparison()).unwrap();
     assert_eq!(serde_json::from_str::<Comparison>(&json).unwrap(), comparison());
 }

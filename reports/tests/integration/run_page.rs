@@ -1,4 +1,4 @@
-//! What holds for every run page, whatever the run left behind.
+//! Tests of the run page.
 
 use crate::sample_run::run_page;
 use splitbrain_checker::history::{
@@ -9,7 +9,7 @@ use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
 
 use crate::sample_run;
 
-/// The page without the scripts and styles that are our own.
+/// The page without its embedded scripts and styles.
 fn without_assets(page: &str) -> String {
     let mut rest = page;
     let mut out = String::new();
@@ -118,7 +118,7 @@ fn verdict_comes_first_with_its_glyph_seed_and_command() {
         ("unknown", "?"),
         ("harness-error", "⊘"),
     ] {
-        let run = sample_run::run(42, 2_000).judged(verdict);
+        let run = sample_run::run(42, 2_000).with_verdict(verdict);
         let page = run_page(&run.report());
         let header = page
             .split("<header")
@@ -148,7 +148,7 @@ fn verdict_comes_first_with_its_glyph_seed_and_command() {
 }
 
 #[test]
-fn the_counterexample_names_who_answered_in_words_and_in_its_drawing() {
+fn the_counterexample_names_the_responding_nodes_in_text_and_drawing() {
     let mut run = sample_run::run(42, 2_000);
     let found = run
         .results
@@ -172,7 +172,7 @@ fn the_counterexample_names_who_answered_in_words_and_in_its_drawing() {
 }
 
 #[test]
-fn a_system_that_ended_is_told_by_its_last_words_and_no_empty_tables() {
+fn a_system_that_exited_shows_its_last_log_lines_and_no_empty_tables() {
     let mut run = sample_run::empty();
     let node = EndedNode {
         node: "n1".into(),
@@ -186,7 +186,7 @@ fn a_system_that_ended_is_told_by_its_last_words_and_no_empty_tables() {
     assert!(page.contains("NameError: &#60;port&#62;"));
     assert!(!page.contains("id=\"claims\"") && !page.contains("Harness error"));
     // Where clients were served before, what they saw is told as ever.
-    let mut served = sample_run::run(42, 2_000).judged("harness-error");
+    let mut served = sample_run::run(42, 2_000).with_verdict("harness-error");
     (served.results.ended, served.results.system_error) = (run.results.ended, run.results.system_error);
     let page = run_page(&served.report());
     assert!(page.contains("<h1>Node crashed</h1>") && page.contains("id=\"claims\""));
@@ -194,7 +194,7 @@ fn a_system_that_ended_is_told_by_its_last_words_and_no_empty_tables() {
 
 #[test]
 fn unknown_and_unproven_never_look_like_a_pass() {
-    let mut run = sample_run::run(5, 2_000).judged("unknown");
+    let mut run = sample_run::run(5, 2_000).with_verdict("unknown");
     assert_eq!(run.results.verdict, RunVerdict::Unknown);
     let page = run_page(&run.report());
     assert!(page.contains("Only 4 of 5 scheduled faults were verified to have taken effect"));
@@ -305,7 +305,7 @@ fn absurd_histories_do_not_panic() {
 }
 
 #[test]
-fn stale_reads_that_point_nowhere_are_ignored() {
+fn stale_reads_with_invalid_indexes_are_ignored() {
     let mut run = sample_run::run(1, 1_000);
     for read in &mut run.staleness {
         read.op_index.0 = u32::MAX;

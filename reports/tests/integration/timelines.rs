@@ -51,8 +51,8 @@ fn check(text: &str) -> String {
     })
 }
 
-/// Both pages, each with what it is called by in the browser.
-fn pages(run: &sample_run::MadeUp, text: &str) -> [(&'static str, String); 2] {
+/// Both pages, each with its name in the browser.
+fn pages(run: &sample_run::SyntheticRun, text: &str) -> [(&'static str, String); 2] {
     [
         ("timeline", run_page(&run.report())),
         ("historyView", check(text)),
@@ -63,9 +63,9 @@ fn pages(run: &sample_run::MadeUp, text: &str) -> [(&'static str, String); 2] {
 #[ignore = "needs Chromium; run make test-systems"]
 fn windows_lanes_and_ops_are_moved_through() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (name, html) in pages(&sample_run::run(7, 3_000), "") {
-        let page = folder.path().join(format!("{name}.html"));
+        let page = directory.path().join(format!("{name}.html"));
         fs::write(&page, html).unwrap();
         browser.open_file(&page, &format!("window.{name} && window.{name}.layout"));
         let length = format!("{name}.view.length");
@@ -116,14 +116,14 @@ fn windows_lanes_and_ops_are_moved_through() {
     }
 }
 
-/// Each op is below the node that it was asked of, also those of a client that goes from node to node; and the nodes can be
-/// folded by their buttons, by a key, and by a link.
+/// Each op is under the node that received it, even if its client changes nodes. Nodes can be collapsed with
+/// a button, a key or a link.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn clients_are_below_the_nodes_that_they_ask() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("report.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("report.html");
     let mut run = sample_run::run(7, 3_000);
     // The client of n1 that is process 0 goes to n3 after half of the time.
     let moves = |op: &&mut Op| op.process.0.is_multiple_of(run.concurrency) && op.invoked_ns > 10_000_000_000;
@@ -169,13 +169,13 @@ fn clients_are_below_the_nodes_that_they_ask() {
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
 
-/// With very many clients, all nodes are folded at first.
+/// With many clients, all nodes start collapsed.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn many_clients_are_folded_at_first() {
     let mut browser = browser::start(390, 844);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("report.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("report.html");
     let mut run = sample_run::run(7, 20_000);
     // Each process has a lane of its own, and each op here a process.
     run.concurrency = 0;
@@ -203,13 +203,13 @@ fn many_clients_are_folded_at_first() {
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
 
-/// An op of unknown outcome retires its process, and its client goes on as another one in the same lane.
+/// An `info` op retires its process, and the client continues as a new process in the same lane.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn a_lane_is_named_by_the_processes_in_view() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("report.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("report.html");
     fs::write(&page, run_page(&sample_run::run(7, 3_000).report())).unwrap();
     browser.open_file(&page, "window.timeline && window.timeline.layout");
     browser.eval(
@@ -229,13 +229,13 @@ fn a_lane_is_named_by_the_processes_in_view() {
     assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
 }
 
-/// Of the run's page, whose lanes do not fit on this screen; both timelines share the stage that this is about.
+/// Uses the run's page, whose lanes do not fit on this screen. Both timelines share the code under test.
 #[test]
 #[ignore = "needs Chromium; run make test-systems"]
 fn paper_shows_every_lane() {
     let mut browser = browser::start(1280, 400);
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("report.html");
+    let directory = tempfile::tempdir().unwrap();
+    let page = directory.path().join("report.html");
     fs::write(&page, run_page(&sample_run::run(7, 3_000).report())).unwrap();
     browser.open_file(&page, "window.timeline && window.timeline.layout");
     let shows_all = "document.getElementById('canvas').height >= timeline.layout.height";
@@ -251,9 +251,9 @@ fn paper_shows_every_lane() {
 #[ignore = "needs Chromium; run make test-systems"]
 fn in_a_browser_nothing_is_injected() {
     let mut browser = browser::start(1280, 900);
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     for (name, html) in pages(&sample_run::hostile(), MARKUP) {
-        let page = folder.path().join(format!("{name}.html"));
+        let page = directory.path().join(format!("{name}.html"));
         fs::write(&page, html).unwrap();
         browser.open_file(&page, &format!("window.{name} && window.{name}.layout"));
         // Details, tooltips and the table show what the ops say.

@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "chrome"];
-/// How long a page may take to come to what a test waits for.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// The timeout for a page to reach the state that a test waits for.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Browser {
     child: Child,
@@ -27,7 +27,7 @@ pub struct Browser {
     from: BufReader<File>,
     session: String,
     last_id: u64,
-    /// What the page complained of: exceptions, and what its policy forbade.
+    /// The page's uncaught exceptions and Content Security Policy violations.
     pub complaints: Vec<String>,
     _profile: TempDir,
 }
@@ -145,7 +145,7 @@ impl Browser {
         }
     }
 
-    /// What an expression comes to in the page, as JSON; promises are waited for.
+    /// Evaluates an expression in the page and returns its value as JSON. Promises are awaited.
     pub fn eval(&mut self, expression: &str) -> Value {
         let result = self.call(
             "Runtime.evaluate",
@@ -171,7 +171,7 @@ impl Browser {
         let started = Instant::now();
         while self.eval(&format!("Boolean({expression})")) != true {
             assert!(
-                started.elapsed() < PATIENCE,
+                started.elapsed() < WAIT_TIMEOUT,
                 "never true: {expression}; complaints: {:?}",
                 self.complaints
             );

@@ -1,4 +1,4 @@
-//! Made-up nights, to look at and to measure: no run gave them.
+//! Synthetic campaigns for tests, previews and measurements.
 
 #![allow(
     dead_code,
@@ -26,7 +26,7 @@ const FAULTS: [&str; 6] = [
     "loss+delay+reorder",
 ];
 
-/// Nights of so many units each.
+/// A campaign of `nights` nightly runs with `units` units each.
 pub fn campaign(nights: usize, units: usize) -> Campaign {
     let mut random = ChaCha8Rng::seed_from_u64(6);
     let nights: Vec<Night> = (0..nights)
@@ -214,7 +214,7 @@ fn failures(last: &str) -> Vec<Failure> {
     all
 }
 
-/// A campaign each of whose texts is this.
+/// A campaign in which every string is `text`.
 pub fn hostile(text: &str) -> Campaign {
     let mut campaign = campaign(2, 24);
     let set = |field: &mut String| field.clone_from(&text.to_owned());

@@ -1,4 +1,4 @@
-//! The faults of a made-up run, and what became of its nodes.
+//! The faults and node roles of a synthetic run.
 
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 

@@ -1,5 +1,5 @@
-//! A made-up but plausible run: five nodes, a register service, partitions, a kill and a pause, and reads that a
-//! deposed leader answered from its past. Shared by the tests and the example.
+//! A synthetic but plausible run: five nodes, a register service, partitions, a kill, a pause, and stale
+//! reads from a deposed leader. Shared by the tests and the example.
 
 #![allow(
     dead_code,
@@ -17,7 +17,7 @@ use splitbrain_reports::results::{Answered, ClaimVerdict, EndedNode, NemesisEven
 use splitbrain_reports::{ReadStaleness, RunData, render_run};
 
 use faults::{faults, nemesis};
-use ops::made_up_ops;
+use ops::synthetic_ops;
 use verdict::results;
 
 const MS: u64 = 1_000_000;
@@ -32,7 +32,7 @@ pub fn run_page(run: &RunData<'_>) -> String {
 }
 
 /// Everything that a [`RunData`] borrows.
-pub struct MadeUp {
+pub struct SyntheticRun {
     pub results: RunResults,
     pub history: History,
     pub nemesis: Vec<NemesisEvent>,
@@ -42,7 +42,7 @@ pub struct MadeUp {
     pub concurrency: u64,
 }
 
-impl MadeUp {
+impl SyntheticRun {
     pub fn report(&self) -> RunData<'_> {
         RunData {
             title: &self.title,
@@ -62,7 +62,7 @@ impl MadeUp {
     }
 
     /// The same run with another verdict.
-    pub fn judged(mut self, verdict: &str) -> Self {
+    pub fn with_verdict(mut self, verdict: &str) -> Self {
         let results = &mut self.results;
         let (verdict, reason) = match verdict {
             "pass" => (
@@ -102,8 +102,8 @@ impl MadeUp {
 }
 
 /// A run that ended before it began.
-pub fn empty() -> MadeUp {
-    MadeUp {
+pub fn empty() -> SyntheticRun {
+    SyntheticRun {
         title: "raft-registers".into(),
         concurrency: THREADS,
         results: RunResults {
@@ -126,7 +126,7 @@ const HOSTILE: &str =
     "</script><script>alert(1)</script><img src=x onerror=alert(2)>\"'&{{7*7}}\u{2028}--!><!--";
 
 /// A run with markup in every string.
-pub fn hostile() -> MadeUp {
+pub fn hostile() -> SyntheticRun {
     let mut made_up = run(3, 2_000);
     let evil = || HOSTILE.to_owned();
     made_up.title = evil();
@@ -191,11 +191,11 @@ pub fn hostile() -> MadeUp {
 }
 
 /// A run of about `count` ops over twenty seconds that ends in a violation.
-pub fn run(seed: u64, count: usize) -> MadeUp {
+pub fn run(seed: u64, count: usize) -> SyntheticRun {
     let end_ns = 20_000 * MS;
     let faults = faults();
     let nemesis = nemesis(&faults);
-    let (ops, staleness) = made_up_ops(seed, count, end_ns);
+    let (ops, staleness) = synthetic_ops(seed, count, end_ns);
     let history = History {
         ops,
         read_modes: MODES.map(str::to_owned).to_vec(),
@@ -203,7 +203,7 @@ pub fn run(seed: u64, count: usize) -> MadeUp {
         ..History::default()
     };
     let results = results(&history, &staleness, faults, seed);
-    MadeUp {
+    SyntheticRun {
         title: "raft-registers-partition-kill-pause".into(),
         concurrency: THREADS,
         results,

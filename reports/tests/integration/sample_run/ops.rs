@@ -1,4 +1,4 @@
-//! The ops of a made-up run: what its clients asked and saw, while some of them were cut off.
+//! The history of a synthetic run, in which some clients are partitioned from the majority.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
@@ -11,7 +11,7 @@ use super::faults::is_cut_off;
 use super::{KEYS, MODES, MS, NODES, THREADS};
 
 /// About `count` ops until `end_ns`, and which of the reads were stale.
-pub fn made_up_ops(seed: u64, count: usize, end_ns: u64) -> (Vec<Op>, Vec<ReadStaleness>) {
+pub fn synthetic_ops(seed: u64, count: usize, end_ns: u64) -> (Vec<Op>, Vec<ReadStaleness>) {
     let step = end_ns * THREADS / count.max(1) as u64;
     let mut dice = Dice {
         generator: ChaCha8Rng::seed_from_u64(seed),
@@ -31,7 +31,7 @@ pub fn made_up_ops(seed: u64, count: usize, end_ns: u64) -> (Vec<Op>, Vec<ReadSt
 
 struct Dice {
     generator: ChaCha8Rng,
-    /// Latencies are so many thousandths of the usual ones, so that dense runs have room for their ops.
+    /// Scales latencies, in thousandths, so that the ops of a dense run fit in its duration.
     scale: u64,
 }
 

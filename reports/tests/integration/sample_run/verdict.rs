@@ -1,4 +1,4 @@
-//! The results of a made-up run, out of its ops and its faults.
+//! The results of a synthetic run, derived from its ops and faults.
 
 use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId};
 use splitbrain_reports::ReadStaleness;
