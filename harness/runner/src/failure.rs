@@ -16,12 +16,12 @@ pub enum Failure {
     #[error("{0}")]
     Input(String),
     /// The host lacks a feature or a permission, or an I/O operation failed.
-    #[error("{problem}{}", fix_line(mend.as_deref()))]
+    #[error("{problem}{}", fix_line(fix.as_deref()))]
     Host {
         /// The cause.
         problem: String,
         /// A one-line fix, if one is known.
-        mend: Option<String>,
+        fix: Option<String>,
     },
 }
 
@@ -33,7 +33,7 @@ impl Failure {
     pub fn host(problem: impl Into<String>) -> Self {
         Self::Host {
             problem: problem.into(),
-            mend: None,
+            fix: None,
         }
     }
 
@@ -48,7 +48,7 @@ impl Failure {
         };
         Self::Host {
             problem: format!("cannot write {}: {why}", path.display()),
-            mend: Some("make that location writable, or choose another one".to_owned()),
+            fix: Some("make that location writable, or choose another one".to_owned()),
         }
     }
 
@@ -65,8 +65,8 @@ impl Failure {
 /// The prefix of the line that gives the fix for a failure.
 pub(crate) const FIX_PREFIX: &str = "to fix it: ";
 
-fn fix_line(mend: Option<&str>) -> String {
-    mend.map(|mend| format!("\n  {FIX_PREFIX}{mend}"))
+fn fix_line(fix: Option<&str>) -> String {
+    fix.map(|fix| format!("\n  {FIX_PREFIX}{fix}"))
         .unwrap_or_default()
 }
 

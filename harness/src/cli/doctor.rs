@@ -224,7 +224,7 @@ fn foreign_systems() -> Vec<Check> {
             reason: missing
                 .as_ref()
                 .map_or_else(|| "it is installed".to_owned(), |missing| missing.problem.clone()),
-            mend: missing.map(|missing| missing.mend),
+            mend: missing.map(|missing| missing.fix),
         }
     };
     foreign.map(check).collect()

@@ -143,6 +143,6 @@ fn failure(args: &ExportArgs, shown: &str, error: ExportError) -> Failure {
 fn cannot_write(shown: &str, error: &io::Error) -> Failure {
     Failure::Host {
         problem: format!("cannot write {shown}: {error}"),
-        mend: Some("give --output a file in an existing, writable directory".to_owned()),
+        fix: Some("give --output a file in an existing, writable directory".to_owned()),
     }
 }

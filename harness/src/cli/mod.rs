@@ -299,7 +299,7 @@ pub(crate) fn main() -> ExitCode {
     match dispatch(cli.command) {
         Ok(code) => code,
         Err(mut failure) => {
-            if let Failure::Host { mend: Some(fix), .. } = &mut failure
+            if let Failure::Host { fix: Some(fix), .. } = &mut failure
                 && let Some(translated) = packages::translate(fix, splitbrain_systems::is_in_path)
             {
                 *fix = translated;

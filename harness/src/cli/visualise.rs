@@ -107,7 +107,7 @@ pub(super) fn write(
     });
     fs::write(html, page).map_err(|error| Failure::Host {
         problem: format!("cannot write {}: {error}", html.display()),
-        mend: Some("choose a file in an existing, writable directory".to_owned()),
+        fix: Some("choose a file in an existing, writable directory".to_owned()),
     })?;
     output::note(&format!("page: {}", html.display()));
     Ok(())

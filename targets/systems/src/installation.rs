@@ -15,7 +15,7 @@ pub struct Missing {
     /// What is missing, as a clause.
     pub problem: String,
     /// The command that fixes it.
-    pub mend: String,
+    pub fix: String,
     /// An alternative fix, if there is one, as a clause that follows the command.
     pub or: Option<String>,
 }

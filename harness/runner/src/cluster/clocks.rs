@@ -114,7 +114,7 @@ fn has_failed_before_faults(results: &RunResults) -> bool {
 pub(crate) fn no_faketime() -> Failure {
     Failure::Host {
         problem: "clock faults for this system require libfaketime, which is not installed".to_owned(),
-        mend: Some(
+        fix: Some(
             "sudo apt-get install libfaketime, or remove `libfaketime` from the system file".to_owned(),
         ),
     }

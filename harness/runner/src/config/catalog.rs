@@ -388,7 +388,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
     }
     let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
     let driver = system.properties().driver;
-    let mend = match system.spec() {
+    let fix = match system.spec() {
         Some(_) if !can_serve(driver, workload.name) => {
             format!(
                 "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",
@@ -401,7 +401,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
         _ => String::new(),
     };
     Err(Failure::Usage(format!(
-        "{} does not support the workload {}, only {}{mend}",
+        "{} does not support the workload {}, only {}{fix}",
         system.name(),
         workload.name,
         names.join(", ")

@@ -109,7 +109,7 @@ fn probe() -> Result<&'static Probe> {
     }
     let probe = sandbox::probe().map_err(|error| Failure::Host {
         problem: format!("cannot find the faults that this host supports: {error}"),
-        mend: Some("name the faults instead of `all`".to_owned()),
+        fix: Some("name the faults instead of `all`".to_owned()),
     })?;
     Ok(PROBE.get_or_init(|| probe))
 }

@@ -69,7 +69,7 @@ impl Speed {
             }
             Some(Err(error)) => Err(Failure::Host {
                 problem: format!("--speed {factor} needs virtual clocks, which are unavailable: {error}"),
-                mend: Some("use --speed 1 or --speed auto".to_owned()),
+                fix: Some("use --speed 1 or --speed auto".to_owned()),
             }),
         }
     }

@@ -51,7 +51,7 @@ pub(super) fn install(
 ) -> Result<()> {
     let client = client().ok_or_else(|| Failure::Host {
         problem: format!("{name} is downloaded from conda-forge, which requires micromamba, mamba or conda"),
-        mend: Some("install micromamba in a directory on the PATH".to_owned()),
+        fix: Some("install micromamba in a directory on the PATH".to_owned()),
     })?;
     let platform = platform();
     let pin = |spec: &String| {
@@ -77,7 +77,7 @@ pub(super) fn install(
         let found = find(archives, file).map_err(|error| unpack_failed(name, &error))?;
         let archive = found.ok_or_else(|| Failure::Host {
             problem: format!("{client} did not download {file}, the pinned package of {name}"),
-            mend: Some("use micromamba 2, without a `pkgs_dirs` setting".to_owned()),
+            fix: Some("use micromamba 2, without a `pkgs_dirs` setting".to_owned()),
         })?;
         pins::verify(&platform, &archive)?;
     }

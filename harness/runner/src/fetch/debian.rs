@@ -24,7 +24,7 @@ pub(super) fn provide(name: &str, packages: &[String], root: &Path) -> Result<()
             "{name} is not installed, and apt cannot download {} here",
             packages.join(", ")
         ),
-        mend: Some(
+        fix: Some(
             "run `sudo apt-get update`, or install the server with your distribution's package manager"
                 .to_owned(),
         ),

@@ -112,13 +112,13 @@ pub(crate) fn checked_version(system: &dyn System, output: Option<&str>) -> Resu
     Err(match released.is_there() {
         true => Failure::Host {
             problem: format!("the download of {name} reports version {other}"),
-            mend: Some(format!("rm -r {directory}")),
+            fix: Some(format!("rm -r {directory}")),
         },
         false => Failure::Host {
             problem: format!(
                 "the sandbox hides {directory}, which holds {name}, and the installed version is {other}"
             ),
-            mend: Some("export SPLITBRAIN_CACHE=/a/directory/outside/run".to_owned()),
+            fix: Some("export SPLITBRAIN_CACHE=/a/directory/outside/run".to_owned()),
         },
     })
 }
@@ -163,7 +163,7 @@ fn fetch(name: &str, released: &Released) -> Result<()> {
     let cache = released.folder.parent().unwrap_or(Path::new("."));
     let unwritable = |error: io::Error| Failure::Host {
         problem: format!("cannot write {}: {error}", cache.display()),
-        mend: Some("export SPLITBRAIN_CACHE=/a/writable/directory".to_owned()),
+        fix: Some("export SPLITBRAIN_CACHE=/a/writable/directory".to_owned()),
     };
     fs::create_dir_all(cache).map_err(unwritable)?;
     let lock = File::create(cache.join(format!(".{name}.lock"))).map_err(unwritable)?;
@@ -248,7 +248,7 @@ fn download(name: &str, released: &Released, into: &Path) -> Result<()> {
         Source::Installed { package } => {
             return Err(Failure::Host {
                 problem: format!("{name} cannot be downloaded; it must be installed"),
-                mend: Some(format!(
+                fix: Some(format!(
                     "sudo apt-get install {package}, or choose another version: {}",
                     others(released)
                 )),
@@ -272,7 +272,7 @@ fn download_deb(name: &str, released: &Released, package: &str, archives: &Path)
             problem: format!(
                 "{name} comes from the distribution's packages, but this distribution has {number}"
             ),
-            mend: Some(format!("choose another version: {}", others(released))),
+            fix: Some(format!("choose another version: {}", others(released))),
         });
     }
     if !pins::verify("debian", &archive)? {

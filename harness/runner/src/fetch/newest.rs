@@ -45,7 +45,7 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
     );
     let version = version.ok_or_else(|| Failure::Host {
         problem: format!("no version of {system} can be downloaded on this machine"),
-        mend: Some("install python3 with pip, or micromamba, and check the network connection".to_owned()),
+        fix: Some("install python3 with pip, or micromamba, and check the network connection".to_owned()),
     })?;
     let note = format!(
         "note: using {system} {version}, the newest version that can be downloaded here; upstream may have newer ones"

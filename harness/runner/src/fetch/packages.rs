@@ -28,7 +28,7 @@ pub(super) fn provide(file: &SystemSpec) -> Result<()> {
     }
     let unwritable = |error: io::Error| Failure::Host {
         problem: format!("cannot write {}: {error}", cache().display()),
-        mend: Some("export SPLITBRAIN_CACHE=/a/writable/directory".to_owned()),
+        fix: Some("export SPLITBRAIN_CACHE=/a/writable/directory".to_owned()),
     };
     let name = prefix.file_name().unwrap_or_default().to_string_lossy();
     let archives = cache().join(format!(".{name}"));
@@ -61,11 +61,11 @@ pub(super) fn provide(file: &SystemSpec) -> Result<()> {
     };
     remove(&prefix)?;
     Err(match failure {
-        Failure::Host { problem, mend } if problem.contains("failed to download") => Failure::Host {
+        Failure::Host { problem, fix } if problem.contains("failed to download") => Failure::Host {
             problem,
-            mend: Some(format!(
+            fix: Some(format!(
                 "check that these packages and versions exist; {}",
-                mend.unwrap_or_default()
+                fix.unwrap_or_default()
             )),
         },
         other => other,

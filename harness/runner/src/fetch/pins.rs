@@ -38,7 +38,7 @@ pub(super) fn unpinned(name: &str, package: &str) -> Failure {
         problem: format!(
             "{name} comes from {package} on PyPI, a third-party build for which Splitbrain has no pinned SHA-256"
         ),
-        mend: Some(format!(
+        fix: Some(format!(
             "export {ALLOW_UNPINNED}=1 if you trust that package, or choose a pinned version"
         )),
     }
@@ -63,7 +63,7 @@ pub(super) fn verify(repository: &str, file: &Path) -> Result<bool> {
         problem: format!(
             "checksum mismatch: {name} has the SHA-256 {actual}, but {expected} is pinned; the download was discarded"
         ),
-        mend: Some("check the package mirror and proxy that this machine uses, then try again".to_owned()),
+        fix: Some("check the package mirror and proxy that this machine uses, then try again".to_owned()),
     })
 }
 

@@ -47,6 +47,6 @@ pub(super) fn run(name: &str, command: &mut Command) -> Result<()> {
     let last = lines[lines.len().saturating_sub(LINES_QUOTED)..].join("\n  ");
     Err(Failure::Host {
         problem: format!("{tool} failed to download or unpack {name}:\n  {last}"),
-        mend: Some("check the network connection and the free disk space, then try again".to_owned()),
+        fix: Some("check the network connection and the free disk space, then try again".to_owned()),
     })
 }

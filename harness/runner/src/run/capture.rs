@@ -27,13 +27,13 @@ pub(super) fn end(ear: io::Result<PacketCapture>) -> io::Result<CapturedSegments
 /// Says why nothing was heard, if that was asked for and failed.
 pub(super) fn note(heard: Option<&io::Result<CapturedSegments>>) -> Option<String> {
     let error = heard?.as_ref().err()?;
-    let mend = match error.raw_os_error() {
+    let fix = match error.raw_os_error() {
         Some(EAFNOSUPPORT) => "; `sudo modprobe af_packet` loads the missing kernel module",
         _ => "",
     };
     Some(format!(
         "sights.json has no coverage of messages between nodes, because the host does not permit packet \
-         capture: {error}{mend}"
+         capture: {error}{fix}"
     ))
 }
 

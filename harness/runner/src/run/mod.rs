@@ -174,14 +174,14 @@ fn preflight(test: &Test) -> Result<()> {
     crate::config::external::check_consent(system, test.allows_external)?;
     crate::config::catalog::provide(system, test.program())?;
     container::provide(test)?;
-    if let Some(Missing { problem, mend, or }) = system.properties().program.missing(test.program()) {
-        let mend = match or {
-            Some(or) => format!("{mend}\n  {or}"),
-            None => mend,
+    if let Some(Missing { problem, fix, or }) = system.properties().program.missing(test.program()) {
+        let fix = match or {
+            Some(or) => format!("{fix}\n  {or}"),
+            None => fix,
         };
         return Err(Failure::Host {
             problem,
-            mend: Some(mend),
+            fix: Some(fix),
         });
     }
     if system.has_election_safety() && !system.properties().driver.reports_election_terms() {
@@ -202,7 +202,7 @@ fn preflight(test: &Test) -> Result<()> {
     if test.skews_virtual_clocks() {
         splitbrain_clock::probe().map_err(|error| Failure::Host {
             problem: format!("clock faults need virtual clocks, which are unavailable: {error}"),
-            mend: Some("set `libfaketime = true` in the system file, or omit the clock faults".to_owned()),
+            fix: Some("set `libfaketime = true` in the system file, or omit the clock faults".to_owned()),
         })?;
     }
     let of_faults = test.nemesis.iter().flat_map(|kind| {
@@ -229,7 +229,7 @@ fn preflight(test: &Test) -> Result<()> {
         if let Some(error) = probe.unavailable(facility) {
             return Err(Failure::Host {
                 problem: format!("the {what} is impossible here: {error}"),
-                mend: error.fix().map(str::to_owned),
+                fix: error.fix().map(str::to_owned),
             });
         }
     }
@@ -237,10 +237,10 @@ fn preflight(test: &Test) -> Result<()> {
 }
 
 fn no_sandbox(error: &SandboxError) -> Failure {
-    let mend = error.fix().map(str::to_owned);
+    let fix = error.fix().map(str::to_owned);
     Failure::Host {
         problem: format!("no sandbox: {error}"),
-        mend,
+        fix,
     }
 }
 

@@ -121,7 +121,7 @@ fn hand_over(test: &Test, folder: &RunFolder, faster_run: Option<FasterRun>) -> 
     let error = splitbrain_clock::exec(command, Path::new(CLOCKS), test.speed.factor());
     Failure::Host {
         problem: format!("virtual clocks are unavailable: {error}"),
-        mend: Some("use --speed 1 without clock faults".to_owned()),
+        fix: Some("use --speed 1 without clock faults".to_owned()),
     }
 }
 

@@ -94,7 +94,7 @@ pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
     for (_, path) in passed.iter().skip(spared) {
         let bytes = shrink(path).map_err(|error| Failure::Host {
             problem: format!("cannot compact {}: {error}", path.display()),
-            mend: None,
+            fix: None,
         })?;
         if bytes > 0 {
             shrunk.runs.push(path.clone());

@@ -296,7 +296,7 @@ fn store_not_writable(path: &Path, error: &io::Error) -> Failure {
     match Failure::not_writable(path, error) {
         Failure::Host { problem, .. } => Failure::Host {
             problem,
-            mend: Some("choose a writable directory with --store DIR".to_owned()),
+            fix: Some("choose a writable directory with --store DIR".to_owned()),
         },
         other => other,
     }
@@ -308,7 +308,7 @@ const COVERED: &str = "/run";
 const SHARED_MEMORY: &str = "/dev/shm";
 
 fn not_covered(absolute: &Path) -> Result<()> {
-    let (hidden, mend) = if absolute.starts_with(COVERED) {
+    let (hidden, fix) = if absolute.starts_with(COVERED) {
         (
             COVERED,
             format!("choose a directory outside {COVERED} with --store DIR"),
@@ -326,7 +326,7 @@ fn not_covered(absolute: &Path) -> Result<()> {
             "the sandbox of a run hides {hidden}, and the store {} with it",
             absolute.display()
         ),
-        mend: Some(mend),
+        fix: Some(fix),
     })
 }
 

@@ -40,7 +40,7 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String> {
     command.args(["-c", "core.hooksPath=/dev/null"]).args(arguments);
     let output = command.output().map_err(|error| Failure::Host {
         problem: format!("cannot run git: {error}"),
-        mend: Some("install Git".to_owned()),
+        fix: Some("install Git".to_owned()),
     })?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout)
@@ -52,7 +52,7 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String> {
                 arguments.join(" "),
                 last_lines(&output.stderr)
             ),
-            mend: Some("correct what Git reports, and run the same command again".to_owned()),
+            fix: Some("correct what Git reports, and run the same command again".to_owned()),
         }),
     }
 }
@@ -150,7 +150,7 @@ impl Worktree {
         let temporary = std::env::temp_dir();
         let unwritable = |error: std::io::Error| Failure::Host {
             problem: format!("cannot create a worktree in {}: {error}", temporary.display()),
-            mend: Some("export TMPDIR=/a/writable/directory".to_owned()),
+            fix: Some("export TMPDIR=/a/writable/directory".to_owned()),
         };
         let name = format!("splitbrain-bisect-{}", draw_seed());
         let parent = temporary.canonicalize().map_err(unwritable)?.join(name);

@@ -202,7 +202,7 @@ fn cannot_start(error: &io::Error) -> Failure {
     let fix = "the program was replaced or removed; run the same command again";
     Failure::Host {
         problem: format!("cannot start a run: {error}"),
-        mend: (error.kind() == io::ErrorKind::NotFound).then(|| fix.to_owned()),
+        fix: (error.kind() == io::ErrorKind::NotFound).then(|| fix.to_owned()),
     }
 }
 

@@ -93,7 +93,7 @@ impl Corpus {
     pub(super) fn write(&self, path: &Path) -> Result<()> {
         let fail = |problem: String| Failure::Host {
             problem: format!("cannot save the corpus: {problem}"),
-            mend: Some("choose a writable file with --corpus FILE".to_owned()),
+            fix: Some("choose a writable file with --corpus FILE".to_owned()),
         };
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder).map_err(|error| fail(format!("{}: {error}", folder.display())))?;

@@ -67,7 +67,7 @@ impl Store {
             Ok(_) => Ok(store),
             Err(error) => Err(Failure::Host {
                 problem: format!("this kernel cannot confine paths to the store: openat2: {error}"),
-                mend: Some("use Linux 5.6 or later, and a container that permits openat2".to_owned()),
+                fix: Some("use Linux 5.6 or later, and a container that permits openat2".to_owned()),
             }),
         }
     }

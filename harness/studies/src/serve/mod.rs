@@ -69,7 +69,7 @@ async fn listen(path: PathBuf, port: u16) -> Result<Exit> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let listener = TcpListener::bind(address).await.map_err(|error| Failure::Host {
         problem: format!("cannot listen on {address}: {error}"),
-        mend: Some("choose another port with --port N, or any free one with --port 0".to_owned()),
+        fix: Some("choose another port with --port N, or any free one with --port 0".to_owned()),
     })?;
     let port = listener
         .local_addr()

@@ -331,7 +331,7 @@ impl SystemSpec {
                 true => "it is downloaded on first use".to_owned(),
                 false => format!("{} needs {}, which was not found", self.name, paths.join(" or ")),
             },
-            mend: format!("sudo apt-get install {package}"),
+            fix: format!("sudo apt-get install {package}"),
             or: None,
         })
     }

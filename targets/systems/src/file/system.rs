@@ -371,7 +371,7 @@ impl Program for Registered {
         if self.prefix.as_ref().is_some_and(|prefix| !prefix.exists()) {
             return Some(Missing {
                 problem: "it is downloaded on first use".to_owned(),
-                mend: format!("splitbrain doctor {}", self.spec.reference()),
+                fix: format!("splitbrain doctor {}", self.spec.reference()),
                 or: None,
             });
         }
@@ -406,7 +406,7 @@ impl Program for Registered {
                 "cannot find the program `{program}`, which starts {}",
                 self.spec.name
             ),
-            mend: format!("install it, or correct `{key}` in {}", self.spec.reference()),
+            fix: format!("install it, or correct `{key}` in {}", self.spec.reference()),
             or: None,
         })
     }

@@ -268,7 +268,7 @@ pub(in crate::cluster) fn prepare(
             .join("root");
         mount_overlay(image, &runtime.root).map_err(|error| Failure::Host {
             problem: format!("cannot mount the image {}: {error}", container.image),
-            mend: Some("run on Linux 5.12 or later, after `sudo modprobe overlay`".to_owned()),
+            fix: Some("run on Linux 5.12 or later, after `sudo modprobe overlay`".to_owned()),
         })?;
         let store = || {
             fs::create_dir_all(state_dir(id))?;

@@ -101,7 +101,7 @@ impl External {
         if !problems.is_empty() {
             return Err(Failure::Host {
                 problem: format!("cannot connect to {}", problems.join(", or to ")),
-                mend: Some("start every node, or correct `addresses` in the system file".to_owned()),
+                fix: Some("start every node, or correct `addresses` in the system file".to_owned()),
             });
         }
         // Drivers find the name for TLS and the `Host` header by the IP address.
@@ -286,7 +286,7 @@ impl External {
         }
         Err(Failure::Host {
             problem: failures.join("; "),
-            mend: Some(self.heal_command()),
+            fix: Some(self.heal_command()),
         })
     }
 }

@@ -31,7 +31,7 @@ pub(super) fn fetch(name: &str, build: &str) -> Result<Image> {
     if !build.is_empty() {
         return Err(Failure::Host {
             problem: format!("the image {name} has not been built"),
-            mend: Some(build.to_owned()),
+            fix: Some(build.to_owned()),
         });
     }
     if let Some(image) = known(name) {
@@ -80,7 +80,7 @@ pub(super) fn fetch(name: &str, build: &str) -> Result<Image> {
     };
     Err(Failure::Host {
         problem: format!("cannot get the image {name}: {why}"),
-        mend: Some(format!("{fix}, or list an archive of it in {IMAGES}")),
+        fix: Some(format!("{fix}, or list an archive of it in {IMAGES}")),
     })
 }
 
@@ -101,7 +101,7 @@ fn export(engine: &str, name: &str) -> Result<Option<Image>> {
     // By its ID, because the name may have moved to another image by now.
     run(engine, &["save", "-o", &archive.to_string_lossy(), &id]).map_err(|problem| Failure::Host {
         problem: format!("cannot export the image {name}: {problem}"),
-        mend: Some("check the free disk space, and try again".to_owned()),
+        fix: Some("check the free disk space, and try again".to_owned()),
     })?;
     workspace.import(&archive, None, Some(&key))
 }

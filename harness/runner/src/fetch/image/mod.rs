@@ -198,7 +198,7 @@ fn known(key: &str) -> Option<Image> {
 fn unwritable(error: &io::Error) -> Failure {
     Failure::Host {
         problem: format!("cannot write {}: {error}", cache().display()),
-        mend: Some(
+        fix: Some(
             "free disk space with `splitbrain gc --images`, or export SPLITBRAIN_CACHE=/another/directory"
                 .to_owned(),
         ),

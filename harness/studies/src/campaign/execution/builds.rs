@@ -263,7 +263,7 @@ fn current(unit: &Unit, label: Option<&str>) -> Build {
 fn mixed(change: &str) -> Failure {
     Failure::Host {
         problem: format!("{change}, and one nightly run cannot test two builds"),
-        mend: Some(
+        fix: Some(
             "restore that build, or start another run with `campaign nightly` or `campaign plan`; if the version \
              command prints the current time, remove that from its output".to_owned(),
         ),

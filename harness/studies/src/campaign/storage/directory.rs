@@ -252,7 +252,7 @@ impl CampaignFolder {
                     free >> 20,
                     DISK_FREE_MIN >> 20
                 ),
-                mend: Some("free disk space, then rerun the same command to continue".to_owned()),
+                fix: Some("free disk space, then rerun the same command to continue".to_owned()),
             }),
             // If the free space is unknown, try anyway.
             _ => Ok(()),
@@ -285,6 +285,6 @@ fn write_failure(path: &Path, error: &io::Error) -> Failure {
     let is_full = error.raw_os_error() == Some(libc::ENOSPC);
     Failure::Host {
         problem: format!("cannot write {}: {error}", path.display()),
-        mend: is_full.then(|| "free disk space; earlier results are intact".to_owned()),
+        fix: is_full.then(|| "free disk space; earlier results are intact".to_owned()),
     }
 }

@@ -395,11 +395,11 @@ fn failure(name: &str, error: &rusqlite::Error) -> Failure {
             problem: format!(
                 "{name} is read-only, so it can neither be updated nor recover from an interrupted merge"
             ),
-            mend: Some("make the file and its directory writable".to_owned()),
+            fix: Some("make the file and its directory writable".to_owned()),
         },
         Some(ErrorCode::DiskFull) => Failure::Host {
             problem: format!("{name} cannot be written: the disk is full"),
-            mend: Some("free disk space and merge again; its contents are intact".to_owned()),
+            fix: Some("free disk space and merge again; its contents are intact".to_owned()),
         },
         _ => Failure::host(format!("{name}: {error}")),
     }
