@@ -15,7 +15,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::{self, Table};
 use crate::rerun::quoted;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The directory of minimized runs in the store.
 const DIRECTORY: &str = "simulated";
@@ -49,7 +49,7 @@ pub(super) fn minimise(campaign: &Campaign, caught: &FailingSeed, store: &Path) 
     let file = directory.join(format!("{}-{seed}.toml", subject.replace('/', "-")));
     let save = |scenario: &Scenario| {
         let text = toml::to_string(scenario).expect("a scenario is plain data");
-        RunFolder::write(&file, (HEADER.to_owned() + &text).as_bytes())
+        RunDirectory::write(&file, (HEADER.to_owned() + &text).as_bytes())
     };
     let (replayer, before, _) = Replayer::of(campaign, seed);
     // Save every improvement, in case the user interrupts the search. A write error is reported by the final save.

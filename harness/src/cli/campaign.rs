@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use super::campaign_report::{KnownIssuesFile, Reporting};
 use crate::campaign::dashboard::{self, Dashboards};
 use crate::campaign::database::Nights;
-use crate::campaign::directory::CampaignFolder;
+use crate::campaign::directory::CampaignDirectory;
 use crate::campaign::expiry::expire;
 use crate::campaign::file::{CampaignFile, names_system};
 use crate::campaign::known_issues::KnownIssues;
@@ -273,7 +273,7 @@ struct Execution {
 
 impl Execution {
     /// Executes the remaining units. Returns the exit code of the signal that interrupted them, if one did.
-    fn run(&self, directory: &CampaignFolder, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
+    fn run(&self, directory: &CampaignDirectory, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
         let mut options = run::Execution::default();
         (options.partition, options.jobs, options.keep) = (partition, self.jobs.get(), self.keep);
         options.budget = self.budget.map(|budget| budget.0);
@@ -288,7 +288,7 @@ impl Execution {
 }
 
 fn run(args: &RunArgs) -> Result<Exit> {
-    let directory = CampaignFolder::open(&args.dir)?;
+    let directory = CampaignDirectory::open(&args.dir)?;
     let plan = Plan::read(&directory.plan_file())?;
     let partition = match args.partition {
         Some(partition) => partition,
@@ -348,7 +348,7 @@ fn status(args: &StatusArgs) -> Result<Exit> {
     args.reporting.outputs.remove()?;
     let known = args.reporting.known_issues.read()?;
     // The directory of `campaign nightly` has a database, and no plan.
-    let has_plan = CampaignFolder::open(&args.from).is_ok();
+    let has_plan = CampaignDirectory::open(&args.from).is_ok();
     let from = Some(args.from.join("nights.sqlite"))
         .filter(|it| it.is_file() && !has_plan)
         .unwrap_or(args.from.clone());
@@ -359,7 +359,7 @@ fn status(args: &StatusArgs) -> Result<Exit> {
                     .to_owned(),
             ));
         }
-        Report::of_directory(&CampaignFolder::open(&from)?, Partition::WHOLE, &known)?
+        Report::of_directory(&CampaignDirectory::open(&from)?, Partition::WHOLE, &known)?
     } else {
         let mut selection = Selection::default();
         [selection.campaign, selection.night, selection.baseline] =
@@ -409,9 +409,9 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
     let dirs = args
         .dirs
         .iter()
-        .filter(|dir| !several || !CampaignFolder::is_memory(dir));
-    let directories = dirs.map(|dir| CampaignFolder::open(dir));
-    let directories = directories.collect::<Result<Vec<CampaignFolder>>>()?;
+        .filter(|dir| !several || !CampaignDirectory::is_memory(dir));
+    let directories = dirs.map(|dir| CampaignDirectory::open(dir));
+    let directories = directories.collect::<Result<Vec<CampaignDirectory>>>()?;
     // If the merge fails, the empty database stays, because another merge may be using it.
     Nights::create(&args.output)?.merge(&directories)?;
     output::print(&format!("{}\n", args.output.display()));

@@ -12,7 +12,7 @@ use crate::campaign::summary::FailOn;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// How findings are reported.
 #[derive(Args, Debug)]
@@ -97,13 +97,13 @@ impl Reporting {
 
 fn write(report: &Report, outputs: &Outputs) -> Result<()> {
     if let Some(path) = &outputs.junit {
-        RunFolder::write(path, report.junit()?.as_bytes())?;
+        RunDirectory::write(path, report.junit()?.as_bytes())?;
     }
     if let Some(path) = &outputs.markdown {
-        RunFolder::write(path, report.markdown(usize::MAX).as_bytes())?;
+        RunDirectory::write(path, report.markdown(usize::MAX).as_bytes())?;
     }
     if let Some(path) = &outputs.prometheus {
-        RunFolder::write(path, report.prometheus().as_bytes())?;
+        RunDirectory::write(path, report.prometheus().as_bytes())?;
     }
     if let Some(path) = &outputs.step_summary {
         // The limit is that of the whole file, to which earlier commands of the step may have written.

@@ -26,7 +26,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::redraw::read_results;
 use crate::report::responders;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 use crate::workload::Model;
 
@@ -393,7 +393,7 @@ impl Checked {
         } else {
             None
         };
-        let run = RunFolder::open(directory).ok();
+        let run = RunDirectory::open(directory).ok();
         let results = match run.as_ref().and_then(|run| read_results(run).ok()) {
             Some(results) => results,
             // A directory of Jepsen has a test.json too.

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::campaign::dashboard;
-use crate::campaign::directory::CampaignFolder;
+use crate::campaign::directory::CampaignDirectory;
 use crate::compare;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::rerun::quoted;
-use crate::store::ComparisonFolder;
+use crate::store::ComparisonDirectory;
 use crate::store::compaction::{self, Keep};
 use crate::units::Span;
 
@@ -77,10 +77,10 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
 
 /// Renders the report of a comparison or a campaign again, because its links to compacted runs are broken.
 fn render_again(folder: &Path) -> Result<()> {
-    if let Some(comparison) = ComparisonFolder::open(folder) {
+    if let Some(comparison) = ComparisonDirectory::open(folder) {
         compare::redraw(&comparison)?;
     } else if folder.join("campaign.html").is_file()
-        && let Ok(campaign) = CampaignFolder::open(folder)
+        && let Ok(campaign) = CampaignDirectory::open(folder)
     {
         dashboard::draw_again(&campaign)?;
     }

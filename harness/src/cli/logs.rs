@@ -13,7 +13,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::cause;
 use crate::report::redraw::read_results;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
 use splitbrain_runner::history::read_nemesis;
@@ -65,7 +65,7 @@ fn time_ns(text: &str) -> std::result::Result<u64, String> {
 }
 
 pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
-    let run = RunFolder::open(&args.run)?;
+    let run = RunDirectory::open(&args.run)?;
     let (test, results) = (Test::read(&run.test_json())?, read_results(&run).ok());
     let nemesis = if run.nemesis().exists() {
         read_nemesis(&run.nemesis())?

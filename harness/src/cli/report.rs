@@ -8,13 +8,13 @@ use clap::Args;
 
 use crate::bug_report;
 use crate::campaign::dashboard;
-use crate::campaign::directory::CampaignFolder;
+use crate::campaign::directory::CampaignDirectory;
 use crate::compare;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
 use crate::report::redraw::redraw;
-use crate::store::{ComparisonFolder, RunFolder};
+use crate::store::{ComparisonDirectory, RunDirectory};
 
 /// The arguments of `report`.
 #[derive(Args, Debug)]
@@ -29,7 +29,7 @@ pub(super) struct ReportArgs {
 /// Renders `report.html` and the plots from the run's directory. It does not repeat the checks.
 pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
     if args.bug {
-        let run = RunFolder::open(&args.run)?;
+        let run = RunDirectory::open(&args.run)?;
         output::print(&format!("{}\n", bug_report::write(&run)?.display()));
         // Scripts read the standard output as one path.
         output::note(&match bug_report::archive::write(&run) {
@@ -41,7 +41,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         });
         return Ok(Exit::Pass);
     }
-    if let Some(directory) = ComparisonFolder::open(&args.run) {
+    if let Some(directory) = ComparisonDirectory::open(&args.run) {
         compare::redraw(&directory)?;
         output::print(&format!("{}\n", directory.page().display()));
         return Ok(Exit::Pass);
@@ -52,12 +52,12 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         }
         return Ok(Exit::Pass);
     }
-    if let Ok(directory) = CampaignFolder::open(&args.run) {
+    if let Ok(directory) = CampaignDirectory::open(&args.run) {
         let page = dashboard::draw_again(&directory)?;
         output::print(&format!("{}\n", page.display()));
         return Ok(Exit::Pass);
     }
-    let directory = RunFolder::open(&args.run)?;
+    let directory = RunDirectory::open(&args.run)?;
     redraw(&directory)?;
     output::print(&format!("{}\n", directory.report().display()));
     Ok(Exit::Pass)

@@ -26,7 +26,7 @@ use crate::rerun;
 use crate::run;
 use crate::schedule_file;
 use crate::shrink::{has_same_error, is_reproduced};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 
 /// What to run again.
@@ -70,14 +70,14 @@ impl Attempt {
         }
     }
 
-    fn append_to(self, run: &RunFolder) -> io::Result<()> {
+    fn append_to(self, run: &RunDirectory) -> io::Result<()> {
         let path = run.path().join(ATTEMPTS);
         let mut file = fs::File::options().create(true).append(true).open(path)?;
         file.write_all(format!("{}\n", serde_json::to_string(&self)?).as_bytes())
     }
 
     /// All attempts to reproduce a run.
-    pub(crate) fn all(run: &RunFolder, original: &RunResults) -> Vec<Self> {
+    pub(crate) fn all(run: &RunDirectory, original: &RunResults) -> Vec<Self> {
         if let Ok(text) = fs::read_to_string(run.path().join(ATTEMPTS)) {
             return text
                 .lines()
@@ -119,7 +119,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     if options.times == 0 {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
-    let folder = RunFolder::open(&options.run)?;
+    let folder = RunDirectory::open(&options.run)?;
     let was = read_results(&folder)?;
     let mut test = Test::read(&folder.test_json())?;
     crate::system_files::restore(
@@ -223,7 +223,7 @@ fn text(found: &Found) -> String {
 }
 
 /// The test that `repro RUN --store STORE` runs. Its system file and its schedule are written to that store.
-pub(crate) fn replay(run: &RunFolder, store: &Path) -> Result<Test> {
+pub(crate) fn replay(run: &RunDirectory, store: &Path) -> Result<Test> {
     let options = ReproOptions {
         run: run.path().to_owned(),
         times: 1,
@@ -236,7 +236,7 @@ pub(crate) fn replay(run: &RunFolder, store: &Path) -> Result<Test> {
 }
 
 /// The test of a stored run as it is run again.
-fn again(mut test: Test, folder: &RunFolder, options: &ReproOptions) -> Result<Test> {
+fn again(mut test: Test, folder: &RunDirectory, options: &ReproOptions) -> Result<Test> {
     test.store = options
         .store
         .clone()
@@ -265,7 +265,7 @@ fn again(mut test: Test, folder: &RunFolder, options: &ReproOptions) -> Result<T
         // The file that its faults came from may have changed or gone since; and another version draws others from a seed.
         let path = test.store.join("faults.toml");
         fs::create_dir_all(&test.store).map_err(|error| Failure::not_writable(&test.store, &error))?;
-        RunFolder::write(
+        RunDirectory::write(
             &path,
             schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
         )?;
@@ -338,7 +338,7 @@ mod tests {
         };
         let again = again(
             Test::read(&folder.path().join("test.json")).unwrap(),
-            &RunFolder::open(folder.path()).unwrap(),
+            &RunDirectory::open(folder.path()).unwrap(),
             &options,
         )
         .unwrap();

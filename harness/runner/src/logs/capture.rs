@@ -16,7 +16,7 @@ use super::follower::{Follower, clean};
 use super::source;
 use crate::history::Clock;
 use crate::store::limits::{cut_middle, deallocate_middle};
-use crate::store::{LOGS, RunFolder};
+use crate::store::{LOGS, RunDirectory};
 
 /// The resolution of the times, on an idle machine.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -50,7 +50,7 @@ pub(crate) struct Capture {
 impl Capture {
     /// Follows the output of `nodes` and of commands, and the `files` of each node. No copy exceeds `limit` bytes.
     pub(crate) fn start(
-        run: &RunFolder,
+        run: &RunDirectory,
         nodes: &[String],
         files: &[(String, PathBuf)],
         clock: Clock,

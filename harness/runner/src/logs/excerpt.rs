@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use splitbrain_reports::event_log::{Entry, Excerpt, Row};
 
 use super::{pattern, source, timeline};
-use crate::store::{RunFolder, compaction};
+use crate::store::{RunDirectory, compaction};
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How many unusual lines are listed.
@@ -42,7 +42,7 @@ pub(crate) struct Focus {
 }
 
 /// The patterns that nodes logged in the latest passing runs of the same test.
-pub(crate) fn passing_patterns(run: &RunFolder) -> HashSet<u64> {
+pub(crate) fn passing_patterns(run: &RunDirectory) -> HashSet<u64> {
     let path = run.path().canonicalize().unwrap_or_default();
     let siblings = path
         .parent()
@@ -58,7 +58,7 @@ pub(crate) fn passing_patterns(run: &RunFolder) -> HashSet<u64> {
     let runs = siblings
         .iter()
         .rev()
-        .filter_map(|path| RunFolder::open(path).ok());
+        .filter_map(|path| RunDirectory::open(path).ok());
     let passing = runs.filter(|run| run.event_logs().is_dir() && compaction::passed_at(run).is_some());
     let mut patterns = HashSet::new();
     for entry in passing

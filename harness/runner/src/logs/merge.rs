@@ -13,7 +13,7 @@ use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, R
 
 use super::follower::clean;
 use super::source;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// No stored line is longer, even if every character is escaped.
 const LINE_BYTES_MAX: u64 = 32 << 10;
@@ -24,7 +24,7 @@ type Stream<'a> = Box<dyn Iterator<Item = Entry> + 'a>;
 /// The log lines of a run and the events of the harness, merged with `more`, which must be in time order. A run that was never
 /// checked has no `results`.
 pub fn timeline<'a, More: Iterator<Item = Entry> + 'a>(
-    run: &RunFolder,
+    run: &RunDirectory,
     results: Option<&RunResults>,
     nemesis: &[NemesisEvent],
     more: More,
@@ -48,7 +48,7 @@ pub fn timeline<'a, More: Iterator<Item = Entry> + 'a>(
 }
 
 /// The output of these nodes, if the run is too old to have recorded its times. The times of the entries are 0.
-pub fn untimed_lines(run: &RunFolder, nodes: &[String]) -> impl Iterator<Item = Entry> {
+pub fn untimed_lines(run: &RunDirectory, nodes: &[String]) -> impl Iterator<Item = Entry> {
     let logs = if run.event_logs().exists() {
         Vec::new()
     } else {

@@ -11,7 +11,7 @@ use splitbrain_reports::event_log::Entry;
 
 use super::follower::clean;
 use super::source;
-use crate::store::{RunFolder, compaction};
+use crate::store::{RunDirectory, compaction};
 use crate::workload::observations::Completion;
 
 #[derive(Deserialize)]
@@ -72,7 +72,7 @@ impl Completed {
 }
 
 /// The history of a run, which may have been compressed.
-pub(crate) fn open(run: &RunFolder) -> Option<Box<dyn BufRead>> {
+pub(crate) fn open(run: &RunDirectory) -> Option<Box<dyn BufRead>> {
     match compaction::compressed(&run.history()) {
         Some((packed, _)) => Some(Box::new(packed)),
         None => Some(Box::new(BufReader::new(File::open(run.history()).ok()?))),
@@ -80,7 +80,7 @@ pub(crate) fn open(run: &RunFolder) -> Option<Box<dyn BufRead>> {
 }
 
 /// The completions in time order, as far as the history can be read.
-pub(crate) fn completed(run: &RunFolder) -> impl Iterator<Item = Completed> + use<> {
+pub(crate) fn completed(run: &RunDirectory) -> impl Iterator<Item = Completed> + use<> {
     let lines = open(run)
         .into_iter()
         .flat_map(|input| input.lines().map_while(Result::ok));
@@ -97,7 +97,7 @@ pub(crate) fn completed(run: &RunFolder) -> impl Iterator<Item = Completed> + us
 }
 
 /// The operations on one key.
-pub fn of_key<'a>(run: &RunFolder, key: &'a str) -> impl Iterator<Item = Entry> + use<'a> {
+pub fn of_key<'a>(run: &RunDirectory, key: &'a str) -> impl Iterator<Item = Entry> + use<'a> {
     completed(run).filter(|op| op.has_key(key)).map(|op| {
         let text = format!("process {}: {} {} ({})", op.process, op.f, op.value, op.outcome);
         let mut entry = Entry::new(op.time, op.receiver(), source::OPERATION, clean(text.as_bytes()));

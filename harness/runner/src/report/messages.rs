@@ -12,7 +12,7 @@ use splitbrain_reports::results::Counterexample;
 use crate::cluster::maelstrom::journal;
 use crate::config::test_file::Test;
 use crate::output::plural;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The most messages in a diagram.
 const DIAGRAM_MAX: usize = 3000;
@@ -35,7 +35,7 @@ pub(crate) struct Summary {
 }
 
 impl Journals {
-    pub(crate) fn of(test: &Test, folder: &RunFolder) -> Self {
+    pub(crate) fn of(test: &Test, folder: &RunDirectory) -> Self {
         Self(
             test.all_nodes()
                 .iter()

@@ -11,13 +11,13 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
 use crate::output;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// Draws `report.html` and the plots from what the run's folder holds. Judges nothing anew.
 ///
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
-pub fn redraw(folder: &RunFolder) -> Result<()> {
+pub fn redraw(folder: &RunDirectory) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
     test.workload()?;
     let results = read_results(folder)?;
@@ -55,6 +55,6 @@ pub fn redraw(folder: &RunFolder) -> Result<()> {
 ///
 /// # Errors
 /// [`Failure::Input`] if it was never judged, or its results cannot be read.
-pub fn read_results(folder: &RunFolder) -> Result<RunResults> {
+pub fn read_results(folder: &RunDirectory) -> Result<RunResults> {
     folder.read_results()
 }

@@ -14,7 +14,7 @@ use crate::check::results::stale_reads;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::logs::operations;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
 /// every key is read at every node, has no part in the rate.
@@ -46,14 +46,14 @@ fn count_ok(counts: &mut OpCounts, op: &Op) {
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn store_results(folder: &RunFolder, results: &RunResults) -> Result<()> {
+pub fn store_results(folder: &RunDirectory, results: &RunResults) -> Result<()> {
     let json = serde_json::to_string_pretty(results).expect("results are plain data");
-    RunFolder::write(&folder.results(), format!("{json}\n").as_bytes())
+    RunDirectory::write(&folder.results(), format!("{json}\n").as_bytes())
 }
 
 /// The history with each operation at the node that responded, if one did. A driver that routes requests does not send them to its
 /// client's own node.
-fn at_receivers(folder: &RunFolder, history: &History) -> History {
+fn at_receivers(folder: &RunDirectory, history: &History) -> History {
     let mut history = history.clone();
     let mut unknown = HashMap::new();
     for op in &mut history.ops {
@@ -75,7 +75,7 @@ fn at_receivers(folder: &RunFolder, history: &History) -> History {
 }
 
 /// The path from a run to the page of the campaign whose directory contains it.
-fn dashboard(run: &RunFolder) -> Option<String> {
+fn dashboard(run: &RunDirectory) -> Option<String> {
     // The runs that `shrink` keeps for a campaign lie deepest.
     let mut ways = (1..=8).map(|depth| "../".repeat(depth));
     ways.find_map(|way| {
@@ -89,7 +89,7 @@ fn dashboard(run: &RunFolder) -> Option<String> {
 /// # Errors
 /// If one cannot be written.
 pub(crate) fn store_report(
-    folder: &RunFolder,
+    folder: &RunDirectory,
     test: &Test,
     results: &RunResults,
     run: &RunHistory<'_>,
@@ -114,7 +114,7 @@ pub(crate) fn store_report(
     let (cause, log) = cause::explain(folder, test, results, nemesis, (&run.history, &staleness));
     if cause != Cause::default() {
         let json = serde_json::to_string_pretty(&cause).expect("events are plain data");
-        RunFolder::write(&folder.cause(), format!("{json}\n").as_bytes())?;
+        RunDirectory::write(&folder.cause(), format!("{json}\n").as_bytes())?;
     }
     let is_routed = test
         .system()
@@ -135,9 +135,9 @@ pub(crate) fn store_report(
         logs: &folder.node_logs(&test.all_nodes()),
         ..RunData::new(results, routed.as_ref().unwrap_or(&run.history))
     };
-    RunFolder::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;
+    RunDirectory::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;
     for plot in plot_run(&report) {
-        RunFolder::write(
+        RunDirectory::write(
             &folder.plots().join(format!("{}.svg", plot.name)),
             plot.svg.as_bytes(),
         )?;

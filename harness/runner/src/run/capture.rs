@@ -12,7 +12,7 @@ use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::Clock;
 use crate::report::coverage::{Observed, Sights};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// Listens from now on, if that is asked for.
 pub(super) fn begin(test: &Test, clock: Clock) -> Option<io::Result<PacketCapture>> {
@@ -42,7 +42,7 @@ pub(super) fn note(heard: Option<&io::Result<CapturedSegments>>) -> Option<Strin
 /// # Errors
 /// If it cannot be written.
 pub(super) fn write(
-    folder: &RunFolder,
+    folder: &RunDirectory,
     recorded: &Recorded,
     faults: &[FaultRecord],
     nemesis: &[NemesisEvent],
@@ -53,7 +53,7 @@ pub(super) fn write(
     } = recorded;
     let store = |sights: &Sights| {
         let json = serde_json::to_string(sights).expect("sights are plain data");
-        RunFolder::write(&folder.sights(), format!("{json}\n").as_bytes())
+        RunDirectory::write(&folder.sights(), format!("{json}\n").as_bytes())
     };
     let Some(heard) = &recorded.heard else {
         let only_files = Sights {

@@ -28,7 +28,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
-use crate::store::{RunFolder, secrets};
+use crate::store::{RunDirectory, secrets};
 use crate::workload::{Thread, Workload};
 use crate::{fetch, output};
 
@@ -102,7 +102,7 @@ type Section = (String, Vec<Exchange>);
 
 fn inside(tests: &[Test], json: bool) -> Result<Exit> {
     let test = &tests[0];
-    let folder = RunFolder::create(&test.store, &test.name, "doctor", test.seed, &test.all_nodes())?;
+    let folder = RunDirectory::create(&test.store, &test.name, "doctor", test.seed, &test.all_nodes())?;
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

@@ -18,7 +18,7 @@ use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::seconds_between;
 use crate::report::write::count_ops;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::verdict::evidence;
 
 /// What the history of a run shows.
@@ -43,7 +43,7 @@ pub(super) struct Examined {
 /// Examines the history. What goes wrong is added to `troubles`.
 pub(super) fn examine(
     test: &Test,
-    folder: &RunFolder,
+    folder: &RunDirectory,
     recorded: &Recorded,
     troubles: &mut Vec<String>,
 ) -> Examined {
@@ -154,7 +154,7 @@ pub(super) fn examine(
 }
 
 /// The reason for the verdict, if `error` says that the history is too long to be read.
-fn too_long(error: &ReadError, folder: &RunFolder) -> Option<String> {
+fn too_long(error: &ReadError, folder: &RunDirectory) -> Option<String> {
     if matches!(error.problem, Problem::FileTooLong) {
         return Some(format!(
             "the history is larger than the 2 GiB that can be checked; the history is kept in {}. Lower --time-limit or --rate",
@@ -164,7 +164,7 @@ fn too_long(error: &ReadError, folder: &RunFolder) -> Option<String> {
     memory::is_shortage(error).then(|| out_of_memory(folder))
 }
 
-fn out_of_memory(folder: &RunFolder) -> String {
+fn out_of_memory(folder: &RunDirectory) -> String {
     format!(
         "there is not enough memory to check the claims; the history is kept in {}. Run `splitbrain check` on the run directory with more memory, or lower --time-limit or --rate",
         folder.history().display()

@@ -82,9 +82,9 @@ pub(super) struct Stage<'a> {
     pub(super) progress: Progress,
     /// Where the errors of clients are logged.
     pub(super) client_errors: Option<ClientErrors>,
-    /// See [`RunFolder::recovering`](crate::store::RunFolder::recovering).
+    /// See [`RunDirectory::recovering`](crate::store::RunDirectory::recovering).
     pub(super) recovering: std::path::PathBuf,
-    /// See [`RunFolder::end_of_load`](crate::store::RunFolder::end_of_load). `None` if the load must be complete.
+    /// See [`RunDirectory::end_of_load`](crate::store::RunDirectory::end_of_load). `None` if the load must be complete.
     pub(super) end_of_load: Option<std::path::PathBuf>,
 }
 

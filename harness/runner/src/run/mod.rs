@@ -54,7 +54,7 @@ use crate::output;
 use crate::report::junit::Junit;
 use crate::store::limits::Limits;
 use crate::store::system_files;
-use crate::store::{self, RunFolder};
+use crate::store::{self, RunDirectory};
 use crate::utc::Utc;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::add_late_errors;
@@ -100,7 +100,7 @@ struct Reporting<'a> {
 
 impl Reporting<'_> {
     /// Prints the results. Returns the exit code of a failure to write the JUnit report, or of a pass.
-    fn report(self, results: &RunResults, folder: &RunFolder) -> Exit {
+    fn report(self, results: &RunResults, folder: &RunDirectory) -> Exit {
         let written = self.junit.map_or(Ok(()), |junit| junit.write(results));
         if self.json {
             let printed = Printed {
@@ -245,15 +245,15 @@ fn no_sandbox(error: &SandboxError) -> Failure {
 }
 
 /// Creates the directory of a run, with its configuration.
-fn create_directory(test: &Test) -> Result<RunFolder> {
-    let folder = RunFolder::create(
+fn create_directory(test: &Test) -> Result<RunDirectory> {
+    let folder = RunDirectory::create(
         &test.store,
         &test.name,
         &Utc::now().compact(),
         test.seed,
         &test.all_nodes(),
     )?;
-    RunFolder::write(&folder.test_json(), test.to_json().as_bytes())?;
+    RunDirectory::write(&folder.test_json(), test.to_json().as_bytes())?;
     system_files::store(test, &folder)?;
     Ok(folder)
 }
@@ -261,7 +261,7 @@ fn create_directory(test: &Test) -> Result<RunFolder> {
 /// The run itself, inside the sandbox unless the cluster exists already. `faster_run` is the run that it repeats.
 fn inside(
     test: &Test,
-    folder: &RunFolder,
+    folder: &RunDirectory,
     faster_run: Option<&FasterRun>,
     reporting: Option<Reporting<'_>>,
 ) -> Result<Exit> {

@@ -28,7 +28,7 @@ use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
 use crate::logs::capture::Capture;
 use crate::output;
 use crate::store::limits::Limits;
-use crate::store::{RunFolder, secrets};
+use crate::store::{RunDirectory, secrets};
 use crate::suite::Suite;
 use crate::verdict::corruption;
 use crate::verdict::early::Early;
@@ -59,7 +59,7 @@ pub(super) struct Recorded {
 }
 
 /// Creates the logs and the cluster of a run, without starting anything.
-pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>, Recorder)> {
+pub(super) fn stage<'a>(test: &'a Test, folder: &RunDirectory) -> Result<(Stage<'a>, Recorder)> {
     let kind = Kind::of(test);
     let interrupted = interrupt::listen_in_run(!kind.is_sandboxed)
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
@@ -95,9 +95,9 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunFolder) -> Result<(Stage<'a>
 
 /// Starts the cluster, executes the run, and stops the cluster. A run that `is_repetition` of a faster one is never
 /// shortened, because it must confirm that one's finding.
-pub(super) async fn record(test: &Test, folder: &RunFolder, is_repetition: bool) -> Result<Recorded> {
+pub(super) async fn record(test: &Test, folder: &RunDirectory, is_repetition: bool) -> Result<Recorded> {
     let (mut stage, recorder) = stage(test, folder)?;
-    stage.end_of_load = (!is_repetition).then(|| RunFolder::end_of_load(&test.store));
+    stage.end_of_load = (!is_repetition).then(|| RunDirectory::end_of_load(&test.store));
     let (system, clock) = (stage.system, stage.pen.clock());
     let (cluster, log, interrupts) = (
         Arc::clone(&stage.cluster),
@@ -192,7 +192,7 @@ pub(super) async fn record(test: &Test, folder: &RunFolder, is_repetition: bool)
     })
 }
 
-fn capture_logs(folder: &RunFolder, cluster: &Cluster, clock: Clock) -> Result<Capture> {
+fn capture_logs(folder: &RunDirectory, cluster: &Cluster, clock: Clock) -> Result<Capture> {
     let nodes: Vec<String> = cluster.all_nodes().iter().map(ToString::to_string).collect();
     let mut files = Vec::new();
     for node in cluster.all_nodes() {

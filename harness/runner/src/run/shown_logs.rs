@@ -12,7 +12,7 @@ use splitbrain_node::maelstrom::journal::{Record, Step};
 use crate::cluster::maelstrom::journal;
 use crate::config::test_file::{ShownLogs, Test};
 use crate::output;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
@@ -60,7 +60,7 @@ fn describe(record: &Record<'_>, shown: ShownLogs) -> Option<String> {
 }
 
 /// Shows the logs that `test` asks for while `work` runs, and then the rest of them.
-pub(super) fn show_during<T>(test: &Test, folder: &RunFolder, work: impl FnOnce() -> T) -> T {
+pub(super) fn show_during<T>(test: &Test, folder: &RunDirectory, work: impl FnOnce() -> T) -> T {
     let (shown, mut tails) = (test.shown_logs, Vec::new());
     for node in test.all_nodes() {
         let tail = |path, node| Tail {

@@ -23,7 +23,7 @@ use crate::failure::{Failure, Result};
 use crate::fetch::image;
 use crate::output;
 use crate::report::redraw;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// What the resumed run needs, besides its directory.
@@ -108,7 +108,7 @@ fn at_speed(test: &Test, speed: u32) -> Test {
 }
 
 /// Executes this program again, on the virtual clock. It returns only on failure.
-fn hand_over(test: &Test, folder: &RunFolder, faster_run: Option<FasterRun>) -> Failure {
+fn hand_over(test: &Test, folder: &RunDirectory, faster_run: Option<FasterRun>) -> Failure {
     let handover = serde_json::to_string(&Handover {
         shown_logs: test.shown_logs,
         images: image::resolved(),
@@ -146,7 +146,7 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     // ps(1) would show `exe`.
     let _ = nix::sys::prctl::set_name(c"splitbrain");
     image::restore(images);
-    let folder = RunFolder::open(directory)?;
+    let folder = RunDirectory::open(directory)?;
     let mut test = Test::read(&folder.test_json())?.with_program()?;
     test.shown_logs = shown_logs;
     inside(&test, &folder, faster_run.as_ref(), None)

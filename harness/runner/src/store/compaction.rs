@@ -18,7 +18,7 @@ use serde::Deserialize;
 use splitbrain_checker::history::{Parsed, ReadError, read_native, read_native_file};
 use splitbrain_reports::results::RunVerdict;
 
-use super::RunFolder;
+use super::RunDirectory;
 use crate::failure::{Failure, Result};
 
 /// The maximum depth of the search for runs. A campaign stores them at `runs/ID/NAME/RUN`, and those of
@@ -106,7 +106,7 @@ pub fn collect(root: &Path, keep: Keep) -> Result<Shrunk> {
 
 /// Finds the passing runs below a directory, each with its end time.
 fn find(directory: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) -> Result<()> {
-    if let Ok(run) = RunFolder::open(directory)
+    if let Ok(run) = RunDirectory::open(directory)
         && let Some(ended) = passed_at(&run)
     {
         found.push((ended, directory.to_owned()));
@@ -133,7 +133,7 @@ fn find(directory: &Path, depth: usize, found: &mut Vec<(SystemTime, PathBuf)>) 
 
 /// When the run ended, if it passed without a warning. The evidence of a warning must be kept. Unreadable
 /// results do not count as a pass.
-pub(crate) fn passed_at(run: &RunFolder) -> Option<SystemTime> {
+pub(crate) fn passed_at(run: &RunDirectory) -> Option<SystemTime> {
     #[derive(Deserialize)]
     struct Verdict {
         verdict: RunVerdict,

@@ -17,11 +17,11 @@ pub(crate) const COMMANDS_LOG: &str = "commands.log";
 
 /// The directory of one run, `store/<name>/<time>-<seed>/`.
 #[derive(Clone, Debug)]
-pub struct RunFolder {
+pub struct RunDirectory {
     path: PathBuf,
 }
 
-impl RunFolder {
+impl RunDirectory {
     /// Creates the directory of a new run, and points `latest` to it.
     ///
     /// # Errors
@@ -224,11 +224,11 @@ fn no_run(path: &Path) -> Failure {
 /// The directory of one comparison, `store/<name>/<time>-<seed>/`. Its runs are in a nested store, so that
 /// the links in its report still work after the directory is moved.
 #[derive(Clone, Debug)]
-pub struct ComparisonFolder {
+pub struct ComparisonDirectory {
     path: PathBuf,
 }
 
-impl ComparisonFolder {
+impl ComparisonDirectory {
     /// Creates the directory of a new comparison, and points `latest` to it.
     ///
     /// # Errors
@@ -390,8 +390,10 @@ mod tests {
     fn latest_points_to_the_newest_run() {
         let store = tempfile::tempdir().unwrap();
         let nodes = ["n1".to_owned()];
-        let first = RunFolder::create(store.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
-        let second = RunFolder::create(store.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
+        let first =
+            RunDirectory::create(store.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
+        let second =
+            RunDirectory::create(store.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
         assert_ne!(first.path(), second.path());
         let latest = store.path().join("latest");
         assert_eq!(latest.canonicalize().unwrap(), second.path());
@@ -402,7 +404,7 @@ mod tests {
     #[test]
     fn concurrent_runs_do_not_collide() {
         let store = tempfile::tempdir().unwrap();
-        let create = || RunFolder::create(store.path(), "raft-register", "20260101T000000Z", 7, &[]);
+        let create = || RunDirectory::create(store.path(), "raft-register", "20260101T000000Z", 7, &[]);
         let created: Vec<_> = std::thread::scope(|scope| {
             let threads: Vec<_> = (0..8).map(|_| scope.spawn(create)).collect();
             threads.into_iter().map(|thread| thread.join().unwrap()).collect()
@@ -425,7 +427,7 @@ mod tests {
     #[test]
     fn an_unwritable_store_is_a_host_failure() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let failure = RunFolder::create(file.path(), "x", "t", 1, &[]).unwrap_err();
+        let failure = RunDirectory::create(file.path(), "x", "t", 1, &[]).unwrap_err();
         assert_eq!(failure.exit(), crate::exit::Exit::Host);
         assert!(failure.to_string().contains("--store"), "{failure}");
     }
@@ -433,18 +435,18 @@ mod tests {
     #[test]
     fn a_directory_without_a_run_is_refused() {
         let directory = tempfile::tempdir().unwrap();
-        let failure = RunFolder::open(directory.path()).unwrap_err().to_string();
+        let failure = RunDirectory::open(directory.path()).unwrap_err().to_string();
         assert!(
             failure.contains("no test.json") && failure.contains("store/latest"),
             "{failure}"
         );
-        let missing = RunFolder::open(Path::new("nothere")).unwrap_err().to_string();
+        let missing = RunDirectory::open(Path::new("nothere")).unwrap_err().to_string();
         assert!(missing.starts_with("nothere does not exist; "), "{missing}");
         let nodes = ["n1".to_owned()];
         let run =
-            RunFolder::create(directory.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
+            RunDirectory::create(directory.path(), "raft-register", "20260101T000000Z", 7, &nodes).unwrap();
         fs::write(run.test_json(), "{}").unwrap();
-        let store = RunFolder::open(directory.path()).unwrap_err().to_string();
+        let store = RunDirectory::open(directory.path()).unwrap_err().to_string();
         assert!(store.ends_with("/latest"), "{store}");
     }
 }

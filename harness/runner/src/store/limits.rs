@@ -15,7 +15,7 @@ use nix::fcntl::{FallocateFlags, fallocate};
 
 use splitbrain_clock::real;
 
-use super::{LOGS, RunFolder};
+use super::{LOGS, RunDirectory};
 use crate::failure::{Failure, Result};
 
 /// The environment variable with the limit for each log file of a node, in MiB.
@@ -84,7 +84,7 @@ impl Limits {
     }
 
     /// Starts limiting the logs of a run's nodes.
-    pub(crate) fn enforce(self, run: &RunFolder, nodes: &[String]) -> Result<Enforced> {
+    pub(crate) fn enforce(self, run: &RunDirectory, nodes: &[String]) -> Result<Enforced> {
         let nodes: Vec<_> = nodes.iter().map(|node| (node.clone(), run.node(node))).collect();
         let logs: Vec<PathBuf> = (nodes.iter())
             .flat_map(|(_, dir)| LOGS.map(|log| dir.join(log)))

@@ -14,13 +14,13 @@ use splitbrain_drivers::secrets::{MASK, known, redact};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::RunResults;
 
-use super::{RunFolder, system_files};
+use super::{RunDirectory, system_files};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const LONG_BYTES_MIN: usize = 16;
 
 /// Overwrites each secret in the files that nodes and commands wrote. They must have exited.
-pub(crate) fn erase(run: &RunFolder) -> io::Result<()> {
+pub(crate) fn erase(run: &RunDirectory) -> io::Result<()> {
     let secrets = known();
     if secrets.is_empty() {
         return Ok(());

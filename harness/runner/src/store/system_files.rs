@@ -12,7 +12,7 @@ use splitbrain_drivers::secrets::{MASK, redact};
 use splitbrain_reports::results::EndedNode;
 use splitbrain_systems::SystemSpec;
 
-use super::RunFolder;
+use super::RunDirectory;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
@@ -39,13 +39,13 @@ pub struct StoredFile {
 }
 
 /// Stores the files of the run's system, if a file describes it.
-pub(crate) fn store(test: &Test, run: &RunFolder) -> Result<()> {
+pub(crate) fn store(test: &Test, run: &RunDirectory) -> Result<()> {
     if test.spec().is_none() {
         return Ok(());
     }
     warn_of_inline_key(test);
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
-    RunFolder::write(&run.path().join(STORED), &json)
+    RunDirectory::write(&run.path().join(STORED), &json)
 }
 
 /// Warns of a key in the system file itself, which `repro` needs unchanged. Commands that hide the output of their runs
@@ -59,7 +59,7 @@ pub fn warn_of_inline_key(test: &Test) {
 }
 
 /// Masks the stored files again. A template may have read a secret after they were stored.
-pub(super) fn mask_stored(run: &RunFolder) -> io::Result<()> {
+pub(super) fn mask_stored(run: &RunDirectory) -> io::Result<()> {
     let Some(files) = stored(run) else {
         return Ok(());
     };
@@ -78,7 +78,7 @@ fn masked(mut files: Vec<StoredFile>) -> Vec<StoredFile> {
 
 /// The files as they were at the start of a run, if it stored them.
 #[must_use]
-pub fn stored(run: &RunFolder) -> Option<Vec<StoredFile>> {
+pub fn stored(run: &RunDirectory) -> Option<Vec<StoredFile>> {
     let json = fs::read_to_string(run.path().join(STORED)).ok()?;
     let mut files: Vec<StoredFile> = serde_json::from_str(&json).ok()?;
     // A private key must not leave the run, whatever wrote this file.
@@ -228,7 +228,7 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
 ///
 /// # Errors
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
-pub fn restore(test: &mut Test, run: &RunFolder, parent: &Path) -> Result<()> {
+pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()> {
     let (Some(mut spec), Some(files)) = (test.spec().cloned(), stored(run)) else {
         return Ok(());
     };
@@ -337,7 +337,7 @@ pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
     if let Some(mut spec) = test.spec().filter(|spec| spec.path().is_some()).cloned() {
         let path = folder.join("system.toml");
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
-        RunFolder::write(&path, spec.to_toml().as_bytes())?;
+        RunDirectory::write(&path, spec.to_toml().as_bytes())?;
         spec.file = path;
         test.spec = Some(Box::new(spec));
     }
@@ -362,7 +362,7 @@ mod tests {
         fs::write(dir.path().join("node.sh"), format!("login {secret}")).unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
         let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let run = RunFolder::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
+        let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
         fs::write(run.nemesis(), "").unwrap();
         store(&test, &run).unwrap();
         Variables::default().render("{{ secret('PATH') }}").unwrap();
@@ -415,7 +415,7 @@ mod tests {
         fs::write(dir.path().join("bin/node.sh"), "#!/bin/sh\necho stored").unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
         let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let run = RunFolder::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
+        let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
         store(&test, &run).unwrap();
         let directory = || {
             let mut test = test.clone();

@@ -16,7 +16,7 @@ use super::evidence::condition;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::cluster::cpu_demand::Demand;
 use crate::config::test_file::Test;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// A run is starved if a runnable thread waits longer than this for a CPU, on average and in the system's time. A request
 /// or a heartbeat wakes about ten threads in turn, and common timeouts begin at 100 ms.
@@ -65,7 +65,7 @@ impl FasterRun {
 
     /// Adds its findings and warnings to those of its repetition. What did not recur remains unconfirmed.
     pub(crate) fn carry_over(&self, assessment: &mut Assessment) {
-        match RunFolder::open(&self.directory).and_then(|run| run.read_results()) {
+        match RunDirectory::open(&self.directory).and_then(|run| run.read_results()) {
             Ok(results) => assessment.absorb(&results.assessment, &self.directory),
             Err(error) => assessment.errors.push(format!(
                 "the results of the faster run {} cannot be read: {error}; run the test again",
@@ -102,7 +102,7 @@ impl Acceleration {
 
     /// That of a stored run, if it was accelerated.
     #[must_use]
-    pub fn stored(folder: &RunFolder) -> Option<Self> {
+    pub fn stored(folder: &RunDirectory) -> Option<Self> {
         serde_json::from_str(&std::fs::read_to_string(folder.speed()).ok()?).ok()
     }
 

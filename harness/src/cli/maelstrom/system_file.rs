@@ -12,7 +12,7 @@ use crate::config::catalog;
 use crate::config::defaults::MAELSTROM_OP_TIMEOUT;
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};
-use crate::store::{self, RunFolder};
+use crate::store::{self, RunDirectory};
 use crate::units::Span;
 use crate::workload::mix_seed;
 
@@ -132,6 +132,6 @@ pub(super) fn write(
     let path = dir.join(format!("system-{:08x}.toml", mix_seed(0, &text) as u32));
     store::check_writable(&args.store)?;
     fs::create_dir_all(&dir).map_err(|error| Failure::not_writable(&dir, &error))?;
-    RunFolder::write(&path, text.as_bytes())?;
+    RunDirectory::write(&path, text.as_bytes())?;
     Ok(path)
 }

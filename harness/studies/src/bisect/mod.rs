@@ -25,7 +25,7 @@ use crate::executor::status::Status;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
-use crate::store::{RunFolder, new_entry};
+use crate::store::{RunDirectory, new_entry};
 use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
@@ -77,7 +77,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
             "--runs and --budget must be more than 0".to_owned(),
         ));
     }
-    let run = RunFolder::open(&options.run)?;
+    let run = RunDirectory::open(&options.run)?;
     let found = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
     let bug = Bug::new(&found);
     let stored = Test::read(&run.test_json())?;
@@ -116,7 +116,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
 
     let report = Report::new(end, search, observed, &found.symptom, [good, bad], &directory);
     let json = serde_json::to_string_pretty(&report).expect("a report is plain data") + "\n";
-    if let Err(failure) = RunFolder::write(&directory.join(RECORD), json.as_bytes()) {
+    if let Err(failure) = RunDirectory::write(&directory.join(RECORD), json.as_bytes()) {
         output::note(&format!("error: {failure}"));
     }
     output::print(&match options.json {

@@ -7,7 +7,7 @@ use toml::Value;
 use super::git::Repository;
 use crate::failure::Result;
 use crate::output;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 
 /// Replaces the paths of one checkout with those of another.
@@ -74,7 +74,7 @@ pub(super) fn relocate(test: &mut Test, repository: &Repository, bad: &str, work
     let mut file = Value::Table(spec.to_toml().parse().expect("it was written as TOML"));
     relocation.value(&mut file);
     let text = toml::to_string(&file).expect("only strings have changed");
-    RunFolder::write(&spec.file, text.as_bytes())
+    RunDirectory::write(&spec.file, text.as_bytes())
 }
 
 /// The root of the checkout that contained a directory on another machine: what remains without the longest tracked path.

@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::failure::{Failure, Result};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::system_files::has_private_key;
 
 /// The name of the archive, and of the directory in it.
@@ -55,7 +55,7 @@ fn pack(run: &Path, files: &[PathBuf], to: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// If a file has a private key, or cannot be read or written.
-pub fn write(run: &RunFolder) -> Result<PathBuf> {
+pub fn write(run: &RunDirectory) -> Result<PathBuf> {
     let unreadable =
         |error: io::Error| Failure::Input(format!("cannot read {}: {error}", run.path().display()));
     let files = files(run.path(), Path::new("")).map_err(unreadable)?;
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn an_archive_has_no_data_no_links_no_sockets_and_no_keys() {
         let store = tempfile::tempdir().unwrap();
-        let run = RunFolder::create(store.path(), "a", "t", 1, &[]).unwrap();
+        let run = RunDirectory::create(store.path(), "a", "t", 1, &[]).unwrap();
         for file in [
             "test.json",
             "logs/n1/stdout.jsonl",

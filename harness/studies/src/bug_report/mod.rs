@@ -24,7 +24,7 @@ use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::report::cause;
 use crate::report::redraw::{read_results, redraw};
 use crate::repro::Attempt;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
 use crate::workload::ops::OWN_RULE;
@@ -55,7 +55,7 @@ struct Extras {
 ///
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
-pub fn write(directory: &RunFolder) -> Result<PathBuf> {
+pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
     let (test, results) = (Test::read(&directory.test_json())?, read_results(directory)?);
     let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
@@ -86,7 +86,7 @@ pub fn write(directory: &RunFolder) -> Result<PathBuf> {
         files: stored.unwrap_or_else(|| system_files::collect(&test)),
     };
     let path = directory.path().join("bug-report.md");
-    RunFolder::write(&path, report(&test, &results, claim, &extras).as_bytes())?;
+    RunDirectory::write(&path, report(&test, &results, claim, &extras).as_bytes())?;
     output::note(&output::wrap(
         &format!("note: {}", reproducibility(&extras)),
         output::width(),
@@ -99,7 +99,7 @@ pub fn write(directory: &RunFolder) -> Result<PathBuf> {
     Ok(path)
 }
 
-fn log_before(directory: &RunFolder, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
+fn log_before(directory: &RunDirectory, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
     let nemesis = read_nemesis(&directory.nemesis()).unwrap_or_default();
     let entries = logs::timeline(directory, Some(results), &nemesis, std::iter::empty());
     let mut last = VecDeque::new();

@@ -13,7 +13,7 @@ use crate::executor::stalls::repeat_if_stalled;
 use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
 use crate::merged::Merged;
-use crate::store::{ComparisonFolder, RunFolder};
+use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 
 /// By system, what its runs observed.
@@ -77,7 +77,7 @@ impl ChildRun {
     }
 
     /// Its entry in `comparison.json`.
-    pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonFolder) -> Run {
+    pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonDirectory) -> Run {
         let mut run = Run {
             contestant: contestant.to_owned(),
             voters: test.layout().voters as u64,
@@ -101,7 +101,7 @@ impl ChildRun {
                 (RunVerdict::Pass, 0) => "every claim held; this run had no faults".to_owned(),
                 _ => results.reason.clone(),
             };
-            run.report = RunFolder::open(directory).ok().map(|directory| {
+            run.report = RunDirectory::open(directory).ok().map(|directory| {
                 let report = directory.report();
                 let relative = report.strip_prefix(comparison.path()).unwrap_or(&report);
                 relative.display().to_string()

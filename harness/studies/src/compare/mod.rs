@@ -42,7 +42,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::run;
-use crate::store::{self, ComparisonFolder, RunFolder};
+use crate::store::{self, ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 use crate::utc::Utc;
 
@@ -55,7 +55,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     store::check_writable(&plan.store)?;
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
-    let folder = ComparisonFolder::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
+    let folder = ComparisonDirectory::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
     let mut executor = Batches::new(None)?;
     let mut calibrations = Vec::new();
@@ -109,7 +109,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         }
     }
     let json = serde_json::to_string(&comparison).expect("results are plain data") + "\n";
-    RunFolder::write(&folder.json(), json.as_bytes())?;
+    RunDirectory::write(&folder.json(), json.as_bytes())?;
     draw(&folder, &comparison)?;
     output::print(&match options.json {
         true => json,
@@ -124,7 +124,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be written.
-fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
+fn draw(folder: &ComparisonDirectory, comparison: &Comparison) -> Result<()> {
     let is_there = |page: &String| folder.path().join(page).is_file();
     let mut comparison = comparison.clone();
     for run in &mut comparison.runs {
@@ -146,14 +146,14 @@ fn draw(folder: &ComparisonFolder, comparison: &Comparison) -> Result<()> {
             example.report = example.report.take().filter(is_there);
         }
     }
-    RunFolder::write(&folder.page(), comparison_page(&comparison).as_bytes())
+    RunDirectory::write(&folder.page(), comparison_page(&comparison).as_bytes())
 }
 
 /// Draws the page again from what the folder holds.
 ///
 /// # Errors
 /// [`Failure::Input`] if `comparison.json` is none; [`Failure::Host`] if the page cannot be written.
-pub fn redraw(folder: &ComparisonFolder) -> Result<()> {
+pub fn redraw(folder: &ComparisonDirectory) -> Result<()> {
     let path = folder.json();
     let fail = |error: &dyn std::fmt::Display| Failure::Input(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(&path).map_err(|error| fail(&error))?;
@@ -166,7 +166,7 @@ pub fn redraw(folder: &ComparisonFolder) -> Result<()> {
 /// Everything that was run so far.
 struct Field<'a> {
     plan: &'a Plan,
-    folder: &'a ComparisonFolder,
+    folder: &'a ComparisonDirectory,
     /// By shape, then by entrant.
     pools: Vec<Vec<Pool>>,
     /// By entrant: the median failover time of each run, in milliseconds.
@@ -179,7 +179,7 @@ struct Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    fn new(plan: &'a Plan, folder: &'a ComparisonFolder) -> Self {
+    fn new(plan: &'a Plan, folder: &'a ComparisonDirectory) -> Self {
         let pools = |shape: &Shape| {
             let is_of_registers = plan.workload.ops.is_none();
             let pool = |entrant: &Entrant| {
@@ -252,7 +252,7 @@ impl<'a> Field<'a> {
             self.runs.push(run);
             return Ok(());
         };
-        let left = RunFolder::open(directory)?;
+        let left = RunDirectory::open(directory)?;
         let report = run.report.clone().unwrap_or_default();
         let pool = &mut self.pools[planned.shape][planned.entrant];
         self.failovers_ms[planned.entrant].extend(results.failover_ms);
@@ -448,7 +448,7 @@ mod tests {
             ..ComparisonOptions::default()
         };
         let plan = options.plan().unwrap();
-        let folder = ComparisonFolder::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
+        let folder = ComparisonDirectory::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
         let compare = |results| {
             let stored = Stored {
                 results,
@@ -488,7 +488,7 @@ mod tests {
             named: vec!["raft".to_owned()],
             ..ComparisonOptions::default()
         };
-        let directory = ComparisonFolder::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
+        let directory = ComparisonDirectory::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
         let mut results = crate::samples::run(&[]);
         (results.verdict, results.faults_scheduled) = (RunVerdict::Pass, 0);
         "add --nemesis partition,kill".clone_into(&mut results.reason);

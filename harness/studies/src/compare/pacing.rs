@@ -16,7 +16,7 @@ use crate::executor::{Batches, Stored};
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
-use crate::store::{ComparisonFolder, RunFolder};
+use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::time_scale::{Failover, TimeScale, stretch_for};
 use crate::units::Span;
 
@@ -31,7 +31,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
 pub(super) fn slowest(
     plan: &Plan,
     executor: &mut Batches,
-    directory: &ComparisonFolder,
+    directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     let mut slowest = None;
@@ -63,7 +63,7 @@ pub(super) fn measure_for_scenarios(
     plan: &Plan,
     subjects: &mut [Subject<'_>],
     executor: &mut Batches,
-    directory: &ComparisonFolder,
+    directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<()> {
     for subject in subjects {
@@ -93,7 +93,7 @@ fn measure(
     run: &PlannedRun,
     variant: FaultVariant,
     executor: &mut Batches,
-    directory: &ComparisonFolder,
+    directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     output::note(&format!("measuring the failover time of {}", entrant.label()));
@@ -115,7 +115,7 @@ fn measure_once(
     variant: FaultVariant,
     attempt: u64,
     executor: &mut Batches,
-    directory: &ComparisonFolder,
+    directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
     let name = match attempt {
@@ -127,7 +127,7 @@ fn measure_once(
         directory.path().join(format!("{name}.toml")),
     );
     let schedule = calibrate::schedule(variant, TimeScale::of(&run.test)?.failover_wait(), attempt);
-    RunFolder::write(
+    RunDirectory::write(
         &file,
         schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
     )?;

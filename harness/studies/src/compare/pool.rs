@@ -24,7 +24,7 @@ use crate::config::defaults::OK_OPS_MIN;
 use crate::failure::{Failure, Result};
 use crate::load::Latencies;
 use crate::report::quorums::Cuts;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::store::compaction;
 use crate::test_file::Test;
 use crate::units::Span;
@@ -116,7 +116,7 @@ impl Pool {
         &mut self,
         test: &Test,
         voters: usize,
-        folder: &RunFolder,
+        folder: &RunDirectory,
         results: &RunResults,
         report: &str,
     ) -> Result<()> {

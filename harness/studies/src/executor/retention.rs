@@ -11,7 +11,7 @@ use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::schedule_file;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 
 /// The faults as they were scheduled. `schedule.toml` names the nodes that they affected instead.
@@ -74,7 +74,7 @@ pub(crate) fn prune(store: &Path, kept: &[&Path]) {
 
 /// The results of the run in a directory, if it has any.
 pub(crate) fn results_in(run: &Path) -> Option<RunResults> {
-    read_results(&RunFolder::open(run).ok()?).ok()
+    read_results(&RunDirectory::open(run).ok()?).ok()
 }
 
 /// Copies a run by hard links, so that the copy outlives its removal.
@@ -102,8 +102,8 @@ pub(crate) fn move_run(run: &Path, directory: &Path) -> Result<()> {
 }
 
 /// Updates the paths and the command in the configuration of a run that was moved to `<store>/<name>/<run>`.
-pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunFolder, Test)> {
-    let run = RunFolder::open(directory)?;
+pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunDirectory, Test)> {
+    let run = RunDirectory::open(directory)?;
     let mut test = Test::read(&run.test_json())?;
     if shrunk_from.is_some() {
         // The copy that its trials used is removed with them.
@@ -115,13 +115,13 @@ pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Re
     }
     if test.schedule_file.is_some() {
         let scheduled = directory.join(SCHEDULED);
-        RunFolder::write(
+        RunDirectory::write(
             &scheduled,
             schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
         )?;
         test.schedule_file = Some(scheduled);
     }
     test.command = rerun::command(&test, test.has_all_read_modes);
-    RunFolder::write(&run.test_json(), test.to_json().as_bytes())?;
+    RunDirectory::write(&run.test_json(), test.to_json().as_bytes())?;
     Ok((run, test))
 }

@@ -9,7 +9,7 @@ use super::combinations::Counts;
 use super::seen::Seen;
 use crate::failure::{Failure, Result};
 use crate::report::coverage::Sight;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The version of the format.
 const VERSION: u32 = 1;
@@ -99,7 +99,7 @@ impl Corpus {
             fs::create_dir_all(folder).map_err(|error| fail(format!("{}: {error}", folder.display())))?;
         }
         let text = serde_json::to_string(self).expect("a corpus is plain data") + "\n";
-        RunFolder::write(path, text.as_bytes()).map_err(|failure| match failure {
+        RunDirectory::write(path, text.as_bytes()).map_err(|failure| match failure {
             Failure::Host { problem, .. } => fail(problem),
             other => other,
         })

@@ -15,7 +15,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::shrink::{ShrinkOptions, shrink};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
 
@@ -137,7 +137,7 @@ fn publish(
         (bugs, limits, report::grid(events)),
     );
     for (name, content) in [(RECORD, text), (report::PAGE, page)] {
-        if let Err(failure) = RunFolder::write(&directory.join(name), content.as_bytes()) {
+        if let Err(failure) = RunDirectory::write(&directory.join(name), content.as_bytes()) {
             output::note(&format!("error: {failure}"));
         }
     }
@@ -236,7 +236,7 @@ pub(super) fn finish(
         let minimised = match &found.run {
             Some(run) => {
                 // A finding that counts only at speed 1 was stored at that speed, whatever the hunt's.
-                let stored = RunFolder::open(run).and_then(|run| Test::read(&run.test_json()));
+                let stored = RunDirectory::open(run).and_then(|run| Test::read(&run.test_json()));
                 let speed = stored.ok().filter(|_| options.speed != Speed::Auto);
                 let speed = speed.map_or(options.speed, |test| test.speed);
                 shrink(&ShrinkOptions::within(run.clone(), half.max(left), speed)).map(drop)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::pacing::Times;
 use super::script::RECOVERY_PHASES;
 use crate::executor::retention::runs_in;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// On a busy host, even a fast cluster may take this long to recover.
 const RECOVERY_MIN: Duration = Duration::from_secs(10);
@@ -15,7 +15,7 @@ const RECOVERY_MIN: Duration = Duration::from_secs(10);
 pub(super) fn runs(store: &Path, times: Times, speed: u32) -> Vec<PathBuf> {
     let usual = RECOVERY_MIN.max(Duration::from_millis(RECOVERY_PHASES * times.phase_ms()) / speed);
     let waited = |run: &Path| {
-        let file = RunFolder::open(run).ok()?.recovering();
+        let file = RunDirectory::open(run).ok()?.recovering();
         file.metadata().and_then(|it| it.modified()).ok()?.elapsed().ok()
     };
     let mut runs = runs_in(store);
@@ -34,7 +34,7 @@ mod tests {
     fn only_a_run_that_has_waited_for_several_elections_is_overdue() {
         let store = tempfile::tempdir().unwrap();
         let [_under_load, _recovering, late] = [None, Some(0), Some(600)].map(|waited_s: Option<u64>| {
-            let run = RunFolder::create(store.path(), "hunt", "time", waited_s.unwrap_or(1), &[]).unwrap();
+            let run = RunDirectory::create(store.path(), "hunt", "time", waited_s.unwrap_or(1), &[]).unwrap();
             File::create(run.test_json()).unwrap();
             if let Some(seconds) = waited_s {
                 let since = SystemTime::now() - Duration::from_secs(seconds);

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::events::FileEvent;
 
 use crate::report::coverage::{Sight, Sights};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The sights and the file operations of a run; none where it was cut short.
-pub(super) fn sights_of(run: &RunFolder) -> (Vec<Sight>, Vec<FileEvent>) {
+pub(super) fn sights_of(run: &RunDirectory) -> (Vec<Sight>, Vec<FileEvent>) {
     let text = fs::read_to_string(run.sights()).unwrap_or_default();
     serde_json::from_str::<Sights>(&text)
         .map(|file| (file.sights, file.file_events))

@@ -10,7 +10,7 @@ use super::script::RECOVERY_PHASES;
 use crate::failure::Result;
 use crate::schedule_file;
 use crate::shrink::episode_spans;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// What a run has that may be varied.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -93,7 +93,7 @@ impl Trial {
         }
         arguments.extend(self.load.iter().map(|(flag, value)| format!("--{flag}={value}")));
         if !self.schedule.events.is_empty() {
-            RunFolder::write(
+            RunDirectory::write(
                 faults,
                 schedule_file::to_toml(&self.schedule, &[], first_node).as_bytes(),
             )?;

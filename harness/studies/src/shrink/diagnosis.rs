@@ -8,7 +8,7 @@ use super::stored::Stored;
 use super::target::Target;
 use super::timeline::{Quiet, Timeline};
 use crate::report::cause;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// How often the named faults are repeated in one run, if one injection does not fail reliably.
 const REPETITIONS: NonZeroU32 = NonZeroU32::new(4).unwrap();
@@ -23,7 +23,7 @@ const FAULT_MS: u64 = 3_000;
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     let schedule = &stored.test.schedule;
     let has_triggers = schedule.triggers().next().is_some();
-    let Some(run) = RunFolder::open(&stored.path)
+    let Some(run) = RunDirectory::open(&stored.path)
         .ok()
         .filter(|_| !has_triggers && schedule.repeat.is_none())
     else {

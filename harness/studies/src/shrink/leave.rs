@@ -17,7 +17,7 @@ use crate::output;
 use crate::report::redraw::redraw;
 use crate::report::write::store_results;
 use crate::rerun;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 
 /// The record of how a run was made smaller, in its folder.
@@ -45,7 +45,7 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shr
     results.notes.push(shrunk.note());
     store_results(&run, &results)?;
     let json = serde_json::to_string_pretty(&shrunk).expect("a record is plain data") + "\n";
-    RunFolder::write(&folder.join(RECORD), json.as_bytes())?;
+    RunDirectory::write(&folder.join(RECORD), json.as_bytes())?;
     if let Err(failure) = redraw(&run) {
         // The page is only another form of what is kept.
         output::note(&format!("error: {failure}"));
@@ -53,13 +53,13 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shr
     Ok(shrunk)
 }
 
-fn record(stored: &Stored, found: &Found, run: &RunFolder, test: &Test) -> Shrunk {
+fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Test) -> Shrunk {
     let trials = &found.trials;
     let subject = match &test.mutant {
         Some(mutant) => format!("{}/{mutant}", test.system),
         None => test.system.clone(),
     };
-    let was = RunFolder::open(&stored.path);
+    let was = RunDirectory::open(&stored.path);
     let was = was.as_ref().unwrap_or(run);
     let shown = trials.bug.shown_in(&trials.best.results);
     // The smaller run may no longer have the crashes and failed assertions of the original.

@@ -162,7 +162,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     let mut stored = Stored::open(&options.run)?;
     crate::system_files::restore(
         &mut stored.test,
-        &store::RunFolder::open(&stored.path)?,
+        &store::RunDirectory::open(&stored.path)?,
         &stored.path,
     )?;
     crate::repro::note_upgrade_file(&stored.test);

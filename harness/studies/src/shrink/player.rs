@@ -14,7 +14,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::rerun;
 use crate::schedule_file;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// What a run is thought to take beyond its load while none has ended: starting, healing, judging, drawing.
 const BEYOND_LOAD: Duration = Duration::from_secs(4);
@@ -190,7 +190,7 @@ impl Play for Player {
         if !test.schedule.events.is_empty() {
             self.setups += 1;
             let path = self.store.join(format!("faults-{}.toml", self.setups));
-            RunFolder::write(
+            RunDirectory::write(
                 &path,
                 schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
             )?;

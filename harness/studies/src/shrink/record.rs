@@ -12,7 +12,7 @@ use super::rule::Tally;
 use super::target::Target;
 use crate::executor::status::roughly;
 use crate::output::{self, Table, wrap};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 
 /// Stands for a size that a run does not have.
@@ -47,7 +47,7 @@ pub struct Size {
 
 impl Size {
     /// Of a run that was judged.
-    pub(super) fn of(test: &Test, results: &RunResults, folder: &RunFolder) -> Self {
+    pub(super) fn of(test: &Test, results: &RunResults, folder: &RunDirectory) -> Self {
         let faults = test.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {

@@ -14,7 +14,7 @@ use crate::config::Speed;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
 use crate::schedule_file;
-use crate::store::{ComparisonFolder, RunFolder};
+use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 use crate::time_scale::TimeScale;
 use crate::verdict::acceleration::depends_on_time;
@@ -58,13 +58,13 @@ impl Stored {
     /// # Errors
     /// [`Failure::Input`], with what to do instead, if there is none, or none whose failure could be made smaller.
     pub(super) fn open(path: &Path) -> Result<Self> {
-        if ComparisonFolder::open(path).is_some() {
+        if ComparisonDirectory::open(path).is_some() {
             return Err(Failure::Input(format!(
                 "{0} is a comparison; shrink one of its runs, which are in {0}/runs",
                 path.display()
             )));
         }
-        let folder = RunFolder::open(path)?;
+        let folder = RunDirectory::open(path)?;
         let test = Test::read(&folder.test_json())?;
         let results = read_results(&folder)?;
         failed(&folder, &results)?;
@@ -108,7 +108,7 @@ impl Stored {
     }
 }
 
-fn failed(folder: &RunFolder, results: &RunResults) -> Result<()> {
+fn failed(folder: &RunDirectory, results: &RunResults) -> Result<()> {
     let path = folder.path().display();
     let why = match results.verdict {
         _ if !Target::all(results).is_empty() => return Ok(()),
@@ -123,7 +123,7 @@ fn failed(folder: &RunFolder, results: &RunResults) -> Result<()> {
 }
 
 /// The schedule that the run left.
-fn as_played(folder: &RunFolder, test: &Test) -> Result<Schedule> {
+fn as_played(folder: &RunDirectory, test: &Test) -> Result<Schedule> {
     if test.schedule.events.is_empty() {
         return Ok(Schedule::default());
     }

@@ -9,14 +9,14 @@ use crate::config::test_file::Test;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::{RunFolder, secrets};
+use crate::store::{RunDirectory, secrets};
 
 /// Heals the faults that a run left in an existing cluster. Without `is_allowed`, it only shows the commands.
 ///
 /// # Errors
 /// [`Failure::Usage`] if there are any and `is_allowed` is false, and [`Failure::Host`] if one fails.
 pub fn heal(run: &Path, is_allowed: bool) -> Result<Exit> {
-    let run = RunFolder::open(run)?;
+    let run = RunDirectory::open(run)?;
     let Some(pending) = Pending::read(run.path())? else {
         output::print("the run left no fault to heal\n");
         return Ok(Exit::Pass);

@@ -35,7 +35,7 @@ use crate::config::test_file::Test;
 use crate::config::{catalog, rerun};
 use crate::failure::{FIX_PREFIX, Failure, Result};
 use crate::output;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The exit status of `confirm` for a fault that is in effect, but has applied to no packet.
@@ -82,7 +82,7 @@ fn reach(address: &Address, default_port: u16) -> io::Result<SocketAddr> {
 
 impl External {
     /// Resolves the addresses, and checks that each accepts a connection.
-    fn connect(test: &Test, system: &dyn System, run: &RunFolder) -> Result<Cluster> {
+    fn connect(test: &Test, system: &dyn System, run: &RunDirectory) -> Result<Cluster> {
         let (port, addresses) = (
             system.properties().driver.port(),
             system.spec().map_or(&[][..], SystemSpec::addresses),

@@ -29,7 +29,7 @@ use crate::config::profile::Profile;
 use crate::config::test_file::Test;
 use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The running program, even if its file has been replaced.
 const THIS_PROGRAM: &str = "/proc/self/exe";
@@ -74,7 +74,7 @@ impl Deployment for Managed {
     }
 }
 
-fn build(test: &Test, system: &'static dyn System, run: &RunFolder) -> Result<Cluster> {
+fn build(test: &Test, system: &'static dyn System, run: &RunDirectory) -> Result<Cluster> {
     // This process runs no other cluster.
     Node::display_from(test.first_node());
     let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
@@ -101,7 +101,7 @@ fn build(test: &Test, system: &'static dyn System, run: &RunFolder) -> Result<Cl
 struct Builder<'a> {
     test: &'a Test,
     system: &'static dyn System,
-    run: &'a RunFolder,
+    run: &'a RunDirectory,
     /// How many of `all` nodes, the first ones, are subject to faults.
     count: u16,
     all: Vec<Node>,

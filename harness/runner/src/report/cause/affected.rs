@@ -8,11 +8,11 @@ use super::onset::{self, Observation, Onset, Transitions};
 use crate::config::test_file::Test;
 use crate::logs::merge::of_op;
 use crate::logs::{operations, source};
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 
 /// The events in time order, and where their data went wrong if the history shows that.
 pub(super) fn operations(
-    run: &RunFolder,
+    run: &RunDirectory,
     test: &Test,
     found: &Counterexample,
 ) -> (Vec<Entry>, Option<Onset>) {
@@ -30,7 +30,7 @@ pub(super) fn operations(
     (entries, onset)
 }
 
-fn with_nodes(run: &RunFolder, found: &Counterexample) -> Vec<Entry> {
+fn with_nodes(run: &RunDirectory, found: &Counterexample) -> Vec<Entry> {
     let (culprit, others): (Vec<_>, Vec<_>) = found.ops.iter().partition(|op| op.culprit);
     let ops = [super::ends(others), culprit].concat();
     let mut entries: Vec<Entry> = ops.iter().map(|op| of_op(op, None)).collect();
@@ -46,7 +46,7 @@ fn with_nodes(run: &RunFolder, found: &Counterexample) -> Vec<Entry> {
     entries
 }
 
-fn each_op(run: &RunFolder, each: &mut dyn FnMut(u64, &Op)) -> Option<()> {
+fn each_op(run: &RunDirectory, each: &mut dyn FnMut(u64, &Op)) -> Option<()> {
     let mut pass = |streamed: splitbrain_checker::history::Streamed<'_>| {
         each(streamed.index.0.into(), streamed.op);
         Ok(())
@@ -75,7 +75,7 @@ fn acknowledged(op: &Op) -> Option<Value> {
 type Explained = (Vec<Entry>, Option<(Onset, [Entry; 2])>);
 
 /// `None` unless the counterexample is a write that was acknowledged before an operation that found an older value.
-fn missed_write(run: &RunFolder, nodes: &[String], found: &Counterexample) -> Option<Explained> {
+fn missed_write(run: &RunDirectory, nodes: &[String], found: &Counterexample) -> Option<Explained> {
     let culprit_index = found.ops.iter().find(|op| op.culprit)?.index;
     let mut ops = Vec::new();
     each_op(run, &mut |index, op| {

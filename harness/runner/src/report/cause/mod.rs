@@ -20,7 +20,7 @@ use crate::logs::excerpt::{self, Focus};
 use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::verdict::elections;
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -40,7 +40,7 @@ pub fn first_anomaly_ns(results: &RunResults, nemesis: &[NemesisEvent]) -> Optio
 
 /// The stored explanation. It is empty if the run has none.
 #[must_use]
-pub fn stored(run: &RunFolder) -> Cause {
+pub fn stored(run: &RunDirectory) -> Cause {
     let json = std::fs::read_to_string(run.cause()).unwrap_or_default();
     serde_json::from_str(&json).unwrap_or_default()
 }
@@ -126,7 +126,7 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
 
 /// Explains a run, and selects the log for its report. `stale` are the stale reads of `history`.
 pub(super) fn explain(
-    run: &RunFolder,
+    run: &RunDirectory,
     test: &Test,
     results: &RunResults,
     nemesis: &[NemesisEvent],

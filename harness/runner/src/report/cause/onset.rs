@@ -8,7 +8,7 @@ use splitbrain_reports::results::{Counterexample, JOINT};
 
 use crate::logs::operations::{self, Completed};
 use crate::logs::source;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::workload::observations::{Completion, Subject};
 
 /// An operation that saw the data.
@@ -75,7 +75,11 @@ impl Transitions {
 }
 
 /// The onset in a history of this model, with its two events.
-pub(super) fn find(run: &RunFolder, model: BuiltIn, found: &Counterexample) -> Option<(Onset, [Entry; 2])> {
+pub(super) fn find(
+    run: &RunDirectory,
+    model: BuiltIn,
+    found: &Counterexample,
+) -> Option<(Onset, [Entry; 2])> {
     let culprit = found.ops.iter().find(|op| op.culprit)?;
     let end_ns = culprit.end_ns?;
     let history = || operations::completed(run).take_while(|op| op.time <= end_ns);

@@ -21,7 +21,7 @@ use splitbrain_reports::results::{Answered, Counterexample, FaultInForce, FaultR
 use super::redraw::read_results;
 use crate::config::test_file::Test;
 use crate::history::read_nemesis;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use faults::Strikes;
 use roles::Roles;
 
@@ -172,7 +172,7 @@ impl<'a> Scene<'a> {
 /// The same for the history of a stored run: `path` is its folder, or the history in it. Nothing is known of others, nor of runs
 /// that do not have any more what they recorded.
 pub fn in_folder(path: &Path, history: &History, found: &Counterexample) -> Vec<Answered> {
-    let folder = RunFolder::open(path);
+    let folder = RunDirectory::open(path);
     let Some(folder) = folder
         .ok()
         .filter(|folder| path.is_dir() || path == folder.history())

@@ -8,7 +8,7 @@ use crate::failure::Result;
 use crate::report::messages::{Journals, Summary};
 use crate::report::write;
 use crate::run::capture;
-use crate::store::{RunFolder, secrets};
+use crate::store::{RunDirectory, secrets};
 use crate::verdict::decision;
 
 impl Conclusion<'_> {
@@ -18,7 +18,7 @@ impl Conclusion<'_> {
             .summarize(self.examined.counts.total, self.results.counterexample.as_ref())
             .map_err(|error| crate::failure::host("reading the message journals", &error))?;
         let json = serde_json::to_vec(&summary.diagram).expect("messages are plain data");
-        RunFolder::write(&self.directory.messages(), &json).map(|()| summary)
+        RunDirectory::write(&self.directory.messages(), &json).map(|()| summary)
     }
 
     /// Returns the results with masked secrets, and the errors in reading and writing files.
@@ -27,7 +27,7 @@ impl Conclusion<'_> {
         let mut results = secrets::masked_results(self.results);
         let mut written = vec![
             // The schedule and the time limit may have been adapted since the file was first written.
-            RunFolder::write(&directory.test_json(), test.to_json().as_bytes()),
+            RunDirectory::write(&directory.test_json(), test.to_json().as_bytes()),
             capture::write(
                 directory,
                 self.recorded,
@@ -40,11 +40,11 @@ impl Conclusion<'_> {
         if let Some(acceleration) = &self.acceleration {
             let json = serde_json::to_value(acceleration).expect("it is plain data");
             let json = secrets::masked_document(json).to_string();
-            written.push(RunFolder::write(&directory.speed(), json.as_bytes()));
+            written.push(RunDirectory::write(&directory.speed(), json.as_bytes()));
         }
         if !test.schedule.events.is_empty() {
             let recorded = schedule_file::to_toml(&test.schedule, &results.faults, test.first_node());
-            written.push(RunFolder::write(&directory.schedule(), recorded.as_bytes()));
+            written.push(RunDirectory::write(&directory.schedule(), recorded.as_bytes()));
         }
         self.file_errors.extend(
             written

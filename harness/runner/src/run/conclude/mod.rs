@@ -26,7 +26,7 @@ use crate::output;
 use crate::report::cause;
 use crate::report::messages::Summary;
 use crate::report::scenario::describe_faults;
-use crate::store::{RunFolder, secrets};
+use crate::store::{RunDirectory, secrets};
 use crate::verdict::acceleration::{Acceleration, FasterRun};
 use crate::verdict::decision::{self, Stakes};
 use crate::verdict::service::Unserved;
@@ -36,7 +36,7 @@ use crate::verdict::{corruption, disk_errors, exits, findings, known_bugs, limit
 /// from passing, but hide no violation. `faster_run` is the run that this one repeats.
 pub(super) fn conclude(
     test: &Test,
-    directory: &RunFolder,
+    directory: &RunDirectory,
     recorded: &Recorded,
     (faster_run, more_notes): (Option<&FasterRun>, Vec<String>),
 ) -> Result<(RunResults, Vec<String>)> {
@@ -59,7 +59,7 @@ pub(super) fn conclude(
 struct Conclusion<'a> {
     test: &'a Test,
     system: &'static dyn System,
-    directory: &'a RunFolder,
+    directory: &'a RunDirectory,
     recorded: &'a Recorded,
     examined: Examined,
     replicas: Comparison,
@@ -73,7 +73,7 @@ struct Conclusion<'a> {
 }
 
 impl<'a> Conclusion<'a> {
-    fn check_history(test: &'a Test, directory: &'a RunFolder, recorded: &'a Recorded) -> Result<Self> {
+    fn check_history(test: &'a Test, directory: &'a RunDirectory, recorded: &'a Recorded) -> Result<Self> {
         if !test.is_driverless() {
             output::note("checking the history");
         }

@@ -9,7 +9,7 @@ use splitbrain_reports::build::Build;
 use splitbrain_runner::build::identify;
 
 use crate::campaign::planning::plan::{Plan, Unit};
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
@@ -152,7 +152,7 @@ impl Builds {
 
     /// The builds of a nightly run, which are recorded now unless it has begun before. Without a `label`, the recorded
     /// one stays.
-    pub(crate) fn record(directory: &CampaignFolder, plan: &Plan, label: Option<&str>) -> Result<Self> {
+    pub(crate) fn record(directory: &CampaignDirectory, plan: &Plan, label: Option<&str>) -> Result<Self> {
         let Some(recorded) = Self::recorded(directory)? else {
             let builds = Self::identify(plan, label);
             return Event::Builds(builds.clone()).store(directory).map(|()| builds);
@@ -164,7 +164,7 @@ impl Builds {
     }
 
     /// The builds with which a nightly run has begun.
-    pub(crate) fn recorded(directory: &CampaignFolder) -> Result<Option<Self>> {
+    pub(crate) fn recorded(directory: &CampaignDirectory) -> Result<Option<Self>> {
         Ok(Event::builds(&Event::all(directory)?).next().cloned())
     }
 

@@ -22,7 +22,7 @@ use crate::executor::{Batches, Finished, parse_json, this_program};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::hunt::untested::UNTESTED_FAULTS;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::units::Span;
 use crate::verdict::decision::INTERRUPTED;
 use crate::{hunt, output};
@@ -55,7 +55,7 @@ impl Tracker<'_> {
             );
             std::fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
             let path = store.join("known-bugs.json");
-            RunFolder::write(&path, &serde_json::to_vec(&known).expect("they are plain data"))?;
+            RunDirectory::write(&path, &serde_json::to_vec(&known).expect("they are plain data"))?;
             let [time, shortened] =
                 [time, time - INVESTIGATION_MAX.min(time / 2)].map(|it| Span::seconds(it.as_secs()));
             command.args([

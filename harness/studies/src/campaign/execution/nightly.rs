@@ -16,7 +16,7 @@ use crate::campaign::execution::builds::Builds;
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::{Plan, check_night};
 use crate::campaign::storage::database::Nights;
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::campaign::storage::expiry;
 use crate::campaign::storage::results::Night;
@@ -89,7 +89,7 @@ impl Nightly {
         file: &CampaignFile,
         build: Option<&str>,
         is_extra: bool,
-    ) -> Result<(CampaignFolder, Plan)> {
+    ) -> Result<(CampaignDirectory, Plan)> {
         let date = self.started.date();
         // An error in the file must not stay hidden until the next run is planned.
         let fingerprint = setup::fingerprint(file)?;
@@ -139,14 +139,14 @@ impl Nightly {
     ///
     /// # Errors
     /// As [`Nights::merge`].
-    pub fn merge(&self, run: &CampaignFolder) -> Result<()> {
+    pub fn merge(&self, run: &CampaignDirectory) -> Result<()> {
         Nights::create(&self.database())?.merge(std::slice::from_ref(run))?;
         let marker = run.path().join(MERGED);
         fs::write(&marker, "").map_err(|error| Failure::not_writable(&marker, &error))
     }
 
     /// Whether the database has all results of a run. `campaign merge` adds them without marking the run's directory.
-    fn has_results_of(&self, run: &CampaignFolder) -> Result<bool> {
+    fn has_results_of(&self, run: &CampaignDirectory) -> Result<bool> {
         let (database, night) = (Nights::create(&self.database())?, Night::of_folder(run)?);
         let header = &night.plan.header;
         if !database.is_directory_of(&header.campaign, &header.night, run.path())? {
@@ -165,7 +165,7 @@ impl Nightly {
     pub fn expire(&self, days: u32) -> Result<()> {
         let oldest = expiry::oldest_kept(days);
         for label in self.labels()?.iter().filter(|label| **label < oldest) {
-            if let Ok(run) = CampaignFolder::open(&self.path.join(label))
+            if let Ok(run) = CampaignDirectory::open(&self.path.join(label))
                 && !is_merged(&run)
                 && matches!(has_findings(&run), Ok(false))
             {
@@ -190,12 +190,12 @@ impl Nightly {
         Ok(labels)
     }
 
-    fn latest(&self) -> Result<Option<CampaignFolder>> {
+    fn latest(&self) -> Result<Option<CampaignDirectory>> {
         Ok(self
             .labels()?
             .iter()
             .rev()
-            .find_map(|label| CampaignFolder::open(&self.path.join(label)).ok()))
+            .find_map(|label| CampaignDirectory::open(&self.path.join(label)).ok()))
     }
 
     /// The label of a new run on this date: the date itself, then `DATE.2` to `DATE.9`, and then `DATE.9010` and so on, which sort
@@ -208,8 +208,9 @@ impl Nightly {
                 .chain(9010..=9999)
                 .map(|number| format!("{date}.{number}")),
         );
-        let is_free =
-            |label: &String| !known.contains(label) && CampaignFolder::open(&self.path.join(label)).is_err();
+        let is_free = |label: &String| {
+            !known.contains(label) && CampaignDirectory::open(&self.path.join(label)).is_err()
+        };
         // Labels must sort in the order of the runs, even if an earlier one was removed.
         labels.rev().take_while(is_free).last().ok_or_else(|| {
             Failure::Usage(format!(
@@ -222,11 +223,11 @@ impl Nightly {
 
 /// Whether the run has ended and is in the database.
 #[must_use]
-pub fn is_merged(run: &CampaignFolder) -> bool {
+pub fn is_merged(run: &CampaignDirectory) -> bool {
     run.path().join(MERGED).exists()
 }
 
-fn has_findings(run: &CampaignFolder) -> Result<bool> {
+fn has_findings(run: &CampaignDirectory) -> Result<bool> {
     let is_finding = |event: &Event| matches!(event, Event::Found(_) | Event::Unconfirmed { .. });
     // An unconfirmed finding of a unit is only in its record.
     let has_failure = |night: Night| {
@@ -237,7 +238,7 @@ fn has_findings(run: &CampaignFolder) -> Result<bool> {
     Ok(Event::all(run)?.iter().any(is_finding) || has_failure(Night::of_folder(run)?))
 }
 
-fn is_recent(run: &CampaignFolder) -> bool {
+fn is_recent(run: &CampaignDirectory) -> bool {
     let planned = fs::metadata(run.plan_file()).and_then(|file| file.modified());
     planned.is_ok_and(|planned| planned.elapsed().is_ok_and(|age| age < RESUMABLE_FOR))
 }
@@ -259,10 +260,10 @@ mod tests {
     }
 
     /// A directory with a run of an earlier date that was planned so many hours ago.
-    fn with_earlier_run(hours: u64) -> (tempfile::TempDir, Nightly, CampaignFolder) {
+    fn with_earlier_run(hours: u64) -> (tempfile::TempDir, Nightly, CampaignDirectory) {
         let directory = tempfile::tempdir().unwrap();
         let plan = Plan::make(&file("x"), "2020-01-31", None).unwrap();
-        let run = CampaignFolder::plan(&directory.path().join("2020-01-31"), &plan).unwrap();
+        let run = CampaignDirectory::plan(&directory.path().join("2020-01-31"), &plan).unwrap();
         let planned = SystemTime::now() - Duration::from_secs(hours * 3600);
         File::open(run.plan_file())
             .unwrap()
@@ -325,7 +326,7 @@ mod tests {
         let (directory, nightly, _) = with_earlier_run(24);
         for name in ["2999-01-01", "rc1"] {
             let plan = Plan::make(&file("x"), "2999-01-01", None).unwrap();
-            CampaignFolder::plan(&directory.path().join(name), &plan).unwrap();
+            CampaignDirectory::plan(&directory.path().join(name), &plan).unwrap();
         }
         let (run, plan) = nightly.for_build(&file("x"), None, false).unwrap();
         assert_eq!(plan.header.night, nightly.started.date());

@@ -11,7 +11,7 @@ use super::units::{self, is_pending};
 use crate::campaign::planning::hunts::check_budget;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::Plan;
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::exit::Exit;
 use crate::failure::Result;
@@ -52,7 +52,7 @@ impl Default for Execution {
 ///
 /// # Errors
 /// If the build has changed, a run cannot be started, or its result cannot be stored. Earlier results remain.
-pub fn execute(directory: &CampaignFolder, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
+pub fn execute(directory: &CampaignDirectory, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
     let total = options.budget.or(plan.header.budget.map(|budget| budget.0));
     let is_open_ended = plan.units.iter().any(|it| it.is_open_ended());
     total.filter(|_| is_open_ended).map(check_budget).transpose()?;

@@ -14,7 +14,7 @@ use crate::bugs::{Checks, Occurrence, Replay};
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::{CleanRuns, Event, Found};
 use crate::campaign::storage::results::Night;
 use crate::campaign::storage::setup::Setup;
@@ -30,7 +30,7 @@ pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed"
 
 /// The state that all phases of a shard share.
 pub(super) struct Tracker<'a> {
-    pub(super) directory: &'a CampaignFolder,
+    pub(super) directory: &'a CampaignDirectory,
     pub(super) plan: &'a Plan,
     pub(super) builds: Builds,
     /// The bugs before this nightly run.
@@ -44,7 +44,7 @@ pub(super) struct Tracker<'a> {
 
 impl<'a> Tracker<'a> {
     /// Its budget is unlimited until the caller has determined how much was spent.
-    pub(super) fn new(directory: &'a CampaignFolder, plan: &'a Plan, options: &Execution) -> Result<Self> {
+    pub(super) fn new(directory: &'a CampaignDirectory, plan: &'a Plan, options: &Execution) -> Result<Self> {
         // A nightly run that is resumed keeps the format of its IDs.
         if Builds::recorded(directory)?.is_none() {
             Event::IdentityBySymptom.store(directory)?;

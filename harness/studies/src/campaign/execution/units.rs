@@ -15,7 +15,7 @@ use super::run::Execution;
 use super::tracker::{BUILD_CHANGED, Interruption, Tracker};
 use crate::campaign::planning::hunts::HUNT_MIN;
 use crate::campaign::planning::plan::{Plan, Unit};
-use crate::campaign::storage::directory::{CampaignFolder, Claimed};
+use crate::campaign::storage::directory::{CampaignDirectory, Claimed};
 use crate::campaign::storage::event::Event;
 use crate::campaign::storage::record::{Circumstances, Record};
 use crate::executor::retention::results_in;
@@ -48,7 +48,7 @@ pub(super) fn execute<'a>(tracker: &mut Tracker<'a>, options: &Execution) -> Res
 
 struct Shard<'a, 'b> {
     tracker: &'b mut Tracker<'a>,
-    directory: &'a CampaignFolder,
+    directory: &'a CampaignDirectory,
     plan: &'a Plan,
     jobs: usize,
     options: &'b Execution,

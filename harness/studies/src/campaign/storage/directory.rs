@@ -27,7 +27,7 @@ const DISK_FREE_MIN: u64 = 64 << 20;
 
 /// The directory of one campaign run, or of one machine's shard of it.
 #[derive(Clone, Debug)]
-pub struct CampaignFolder {
+pub struct CampaignDirectory {
     path: PathBuf,
 }
 
@@ -37,7 +37,7 @@ pub struct Claimed {
     _file: File,
 }
 
-impl CampaignFolder {
+impl CampaignDirectory {
     /// Writes a plan to a directory, which is created if necessary. Writing the same plan again has no effect.
     ///
     /// # Errors

@@ -14,7 +14,7 @@ use splitbrain_reports::migrate;
 use crate::bugs::{Checks, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::planning::plan::sha256;
-use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::Reproducer;
 use crate::failure::{Failure, Result};
@@ -186,20 +186,20 @@ impl Event {
         StoredEvent { hash, text }
     }
 
-    pub(crate) fn store(&self, night: &CampaignFolder) -> Result<()> {
+    pub(crate) fn store(&self, night: &CampaignDirectory) -> Result<()> {
         let (directory, StoredEvent { hash, text }) = (directory(night), self.encode());
         fs::create_dir_all(&directory).map_err(|error| Failure::not_writable(&directory, &error))?;
         write_durably(&directory.join(format!("{hash}.json")), text.as_bytes())
     }
 
     /// The events of a nightly run, in the order of their hashes.
-    pub(crate) fn all(night: &CampaignFolder) -> Result<Vec<Self>> {
+    pub(crate) fn all(night: &CampaignDirectory) -> Result<Vec<Self>> {
         let files = Self::files(night)?.into_iter();
         Ok(files.filter_map(|(_, event)| event).collect())
     }
 
     /// The files of those events, each with its event.
-    pub(crate) fn files(night: &CampaignFolder) -> Result<Vec<(StoredEvent, Option<Self>)>> {
+    pub(crate) fn files(night: &CampaignDirectory) -> Result<Vec<(StoredEvent, Option<Self>)>> {
         let fail = |path: &Path, problem: String| Failure::Input(format!("{}: {problem}", path.display()));
         let directory = directory(night);
         let entries = fs::read_dir(&directory).and_then(|it| it.map(|entry| Ok(entry?.path())).collect());
@@ -262,6 +262,6 @@ impl Event {
     }
 }
 
-fn directory(night: &CampaignFolder) -> PathBuf {
+fn directory(night: &CampaignDirectory) -> PathBuf {
     night.path().join("events")
 }

@@ -5,7 +5,7 @@ use splitbrain_reports::results::RunVerdict;
 
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::record::Record;
 use crate::campaign::tracking::signature::Signature;
 use crate::exit::Exit;
@@ -75,7 +75,7 @@ impl Night {
     ///
     /// # Errors
     /// If the plan or a result cannot be used.
-    pub fn of_folder(directory: &CampaignFolder) -> Result<Self> {
+    pub fn of_folder(directory: &CampaignDirectory) -> Result<Self> {
         let plan = Plan::read(&directory.plan_file())?;
         let records = directory.records(&plan)?;
         Ok(Self { plan, records })

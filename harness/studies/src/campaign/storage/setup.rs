@@ -10,7 +10,7 @@ use splitbrain_reports::migrate;
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::Plan;
 use crate::campaign::storage::database::{Nights, relative};
-use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::tracking::Ledger;
 use crate::failure::{Failure, Result};
 use crate::store::DASHBOARD_LINK;
@@ -27,7 +27,7 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    pub(crate) fn read(directory: &CampaignFolder) -> Result<Self> {
+    pub(crate) fn read(directory: &CampaignDirectory) -> Result<Self> {
         let path = directory.path().join(SETUP);
         let fail = |error: &dyn std::fmt::Display| {
             Failure::Input(format!(
@@ -56,16 +56,16 @@ pub(crate) fn fingerprint(file: &CampaignFile) -> Result<String> {
 /// Planning the same nightly run again changes nothing.
 ///
 /// # Errors
-/// As [`CampaignFolder::plan`], and if the database cannot be read.
+/// As [`CampaignDirectory::plan`], and if the database cannot be read.
 pub fn create_night(
     path: &Path,
     file: &CampaignFile,
     plan: &Plan,
     database: Option<&Path>,
-) -> Result<CampaignFolder> {
+) -> Result<CampaignDirectory> {
     let header = &plan.header;
     if path.join(SETUP).exists() {
-        return CampaignFolder::plan(path, plan);
+        return CampaignDirectory::plan(path, plan);
     }
     // The database is usually in the parent, which may not exist yet.
     fs::create_dir_all(path).map_err(|error| Failure::not_writable(path, &error))?;
@@ -75,7 +75,7 @@ pub fn create_night(
         fingerprint: Some(fingerprint(file)?),
         ledger: ledger.transpose()?,
     };
-    let directory = CampaignFolder::plan(path, plan)?;
+    let directory = CampaignDirectory::plan(path, plan)?;
     let way = database.and_then(|it| {
         Some(relative(
             &path.canonicalize().ok()?,

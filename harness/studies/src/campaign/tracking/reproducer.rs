@@ -16,7 +16,7 @@ use crate::campaign::planning::plan::{Unit, sha256};
 use crate::executor::run_command;
 use crate::failure::{Failure, Result};
 use crate::shrink::expected_load;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
 use crate::verdict::evidence::FAULTS_REACHED_SYSTEM;
@@ -96,7 +96,7 @@ impl Reproducer {
     /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
     pub(crate) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
         Ok(Self::of_test(
-            Test::read(&RunFolder::open(directory)?.test_json())?,
+            Test::read(&RunDirectory::open(directory)?.test_json())?,
             target,
         ))
     }
@@ -184,7 +184,7 @@ impl Reproducer {
         if let Some(schedule) = &self.schedule {
             let path = store.join(format!("{}.toml", self.id()));
             std::fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
-            RunFolder::write(&path, schedule.as_bytes())?;
+            RunDirectory::write(&path, schedule.as_bytes())?;
             command.arg("--schedule").arg(path);
         }
         Ok(command)

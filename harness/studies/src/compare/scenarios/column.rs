@@ -15,7 +15,7 @@ use crate::compare::child_run::ChildRun;
 use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::{ComparisonFolder, RunFolder};
+use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::verdict::evidence::TRIGGERS_FIRED;
 
 /// One column of the matrix.
@@ -108,7 +108,7 @@ impl Column {
         &mut self,
         job: &Job<'_>,
         child: &ChildRun,
-        directory: &ComparisonFolder,
+        directory: &ComparisonDirectory,
         assessment: &mut Assessment,
     ) {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
@@ -168,7 +168,7 @@ impl Column {
 
     fn observe(&self, job: &Job<'_>, stored: &Stored, report: &str) -> Result<Vec<Observation>> {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
-        let directory = RunFolder::open(&stored.directory)?;
+        let directory = RunDirectory::open(&stored.directory)?;
         let read = RunHistory::read(&planned.test, &directory.history());
         let driver = subject.entrant.system.properties().driver;
         let finished = Finished {

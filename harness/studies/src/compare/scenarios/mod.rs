@@ -31,7 +31,7 @@ use super::plan::PlannedRun;
 use crate::executor::{self, Batches};
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::ComparisonFolder;
+use crate::store::ComparisonDirectory;
 
 /// The directory of the schedules, in that of the comparison.
 const SCHEDULES: &str = "scenarios";
@@ -102,7 +102,7 @@ impl Selection {
         &self,
         subjects: &[Subject<'_>],
         executor: &mut Batches,
-        directory: &ComparisonFolder,
+        directory: &ComparisonDirectory,
         assessments: &mut Assessments,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::from_iter(self.scenarios.iter().map(|(it, _)| Column::new(*it)));
@@ -181,7 +181,7 @@ impl Selection {
     fn plan<'a>(
         &self,
         subject: &'a Subject<'a>,
-        directory: &ComparisonFolder,
+        directory: &ComparisonDirectory,
         columns: &mut [Column],
     ) -> Result<Vec<Job<'a>>> {
         let schedules = directory.path().join(SCHEDULES);

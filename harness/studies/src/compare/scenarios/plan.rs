@@ -15,7 +15,7 @@ use crate::config::{self, CostScope};
 use crate::failure::Result;
 use crate::options::TestOptions;
 use crate::schedule_file;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::time_scale::{Failover, TimeScale};
 use crate::units::{Concurrency, Span};
 use crate::workload::Weights;
@@ -171,7 +171,7 @@ impl Subject<'_> {
         );
         let file = directory.join(format!("{name}.toml"));
         if !schedule.events.is_empty() {
-            RunFolder::write(
+            RunDirectory::write(
                 &file,
                 schedule_file::to_toml(&schedule, &[], test.first_node()).as_bytes(),
             )?;

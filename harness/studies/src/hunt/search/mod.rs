@@ -38,7 +38,7 @@ use crate::executor::{Executor, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::plural;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::units::Span;
 
 /// The temporary store of the runs, in the hunt's directory.
@@ -375,15 +375,15 @@ impl<'a> Search<'a> {
     /// first, so that even a short budget tests something, and the repetition of a stalled run must be complete.
     fn end_on_time(&self) -> Result<()> {
         let has_finished_run = self.started > self.executor.running() as u64;
-        let file = RunFolder::end_of_load(&self.directory.join(TRIED));
+        let file = RunDirectory::end_of_load(&self.directory.join(TRIED));
         if has_finished_run && self.executor.left().is_zero() && !self.stalls.is_running() && !file.exists() {
-            RunFolder::write(&file, b"")?;
+            RunDirectory::write(&file, b"")?;
         }
         Ok(())
     }
 
     fn allow_full_load(&self) {
-        let _ = std::fs::remove_file(RunFolder::end_of_load(&self.directory.join(TRIED)));
+        let _ = std::fs::remove_file(RunDirectory::end_of_load(&self.directory.join(TRIED)));
     }
 
     fn show_progress(&mut self) {

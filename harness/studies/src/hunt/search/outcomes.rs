@@ -29,7 +29,7 @@ use crate::hunt::throttle;
 use crate::hunt::trial::Trial;
 use crate::output;
 use crate::shrink::is_lost_service;
-use crate::store::RunFolder;
+use crate::store::RunDirectory;
 use crate::test_file::Test;
 use splitbrain_runner::{history::read_nemesis, logs};
 
@@ -101,7 +101,7 @@ impl Search<'_> {
         let (results, run) = (&stored.results, stored.directory.clone());
         if self.keeps_runs {
             let json = serde_json::json!({"strategy": trial.strategy, "cpu_seconds": cpu_seconds});
-            RunFolder::write(&run.join("trial.json"), json.to_string().as_bytes())?;
+            RunDirectory::write(&run.join("trial.json"), json.to_string().as_bytes())?;
         }
         self.observed.add(results, &run);
         stored
@@ -156,7 +156,7 @@ impl Search<'_> {
         {
             self.field.throttle.learn(rate, results);
         }
-        let (coverage, file_events) = RunFolder::open(&run)
+        let (coverage, file_events) = RunDirectory::open(&run)
             .map(|run| sights_of(&run))
             .unwrap_or_default();
         let faults = if is_checked { &results.faults[..] } else { &[] };
@@ -188,7 +188,8 @@ impl Search<'_> {
 
     /// Records what the nodes of a run were observed to do. A run without its files adds nothing.
     fn learn_events(&mut self, run: &Path, is_test: bool, faults: &[FaultRecord], files: &[FileEvent]) {
-        let Ok((test, run)) = RunFolder::open(run).and_then(|run| Ok((Test::read(&run.test_json())?, run)))
+        let Ok((test, run)) =
+            RunDirectory::open(run).and_then(|run| Ok((Test::read(&run.test_json())?, run)))
         else {
             return;
         };
@@ -321,7 +322,7 @@ fn failovers_under_faults(results: &RunResults) -> u64 {
 fn unchecked_run(store: &Path, seed: u64) -> Option<PathBuf> {
     let runs = runs_in(store).into_iter();
     let run = runs.filter(|it| has_seed(it, seed)).max()?;
-    let history = File::open(RunFolder::open(&run).ok()?.history()).ok()?;
+    let history = File::open(RunDirectory::open(&run).ok()?.history()).ok()?;
     // The first line is a header.
     let has_operation = BufReader::new(history).lines().nth(1).is_some();
     (has_operation && results_in(&run).is_none()).then_some(run)
@@ -372,7 +373,7 @@ mod tests {
     fn only_the_last_run_of_a_seed_with_an_operation_is_unchecked() {
         let store = tempfile::tempdir().unwrap();
         let create = |time, seed, history| {
-            let run = RunFolder::create(store.path(), "hunt", time, seed, &[]).unwrap();
+            let run = RunDirectory::create(store.path(), "hunt", time, seed, &[]).unwrap();
             fs::write(run.test_json(), "").unwrap();
             fs::write(run.history(), history).unwrap();
             run.path().to_owned()

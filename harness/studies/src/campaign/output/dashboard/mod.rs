@@ -15,7 +15,7 @@ use crate::campaign::output::report::{Report, Selection};
 use crate::campaign::output::summary::FailOn;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::storage::database::Nights;
-use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::TargetNames;
 use crate::campaign::tracking::known_issues::KnownIssues;
@@ -66,7 +66,7 @@ pub struct Summary {
 ///
 /// # Errors
 /// As [`of_folder`].
-pub fn draw_again(directory: &CampaignFolder) -> Result<PathBuf> {
+pub fn draw_again(directory: &CampaignDirectory) -> Result<PathBuf> {
     let before = Summary::read(&directory.path().join("campaign.json"));
     let part = before.and_then(|summary| summary.part?.parse().ok());
     of_folder(directory, part.unwrap_or(Partition::WHOLE))
@@ -91,7 +91,7 @@ impl Summary {
 ///
 /// # Errors
 /// If the directory cannot be read, or the page cannot be written.
-pub fn of_folder(directory: &CampaignFolder, partition: Partition) -> Result<PathBuf> {
+pub fn of_folder(directory: &CampaignDirectory, partition: Partition) -> Result<PathBuf> {
     let night = Night::of_folder(directory)?;
     let is_of_others = |(place, record): (usize, &Option<_>)| record.is_some() && !partition.has(place);
     let is_shared = night.records.iter().enumerate().any(is_of_others);

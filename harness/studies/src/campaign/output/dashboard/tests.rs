@@ -14,7 +14,7 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
     for at in 0..nights {
         let name = format!("2026-{:02}-{:02}", 1 + at / 28, 1 + at % 28);
         let plan = synthetic::plan(&name, units);
-        let directory = CampaignFolder::plan(&root.join(&name), &plan).unwrap();
+        let directory = CampaignDirectory::plan(&root.join(&name), &plan).unwrap();
         for (place, unit) in plan.units.iter().enumerate() {
             let (verdict, shape) = match (place, unit.mutant.is_some()) {
                 (0, _) => (RunVerdict::Violation, "known"),
@@ -73,7 +73,7 @@ fn the_gate_and_the_new_bugs_come_first() {
 fn a_directory_alone_reports_nothing_as_new() {
     let root = tempfile::tempdir().unwrap();
     merged(root.path(), 1, 20);
-    let directory = CampaignFolder::open(&root.path().join("2026-01-01")).unwrap();
+    let directory = CampaignDirectory::open(&root.path().join("2026-01-01")).unwrap();
     let html = fs::read_to_string(of_folder(&directory, Partition::WHOLE).unwrap()).unwrap();
     assert!(html.contains("to see which are new."));
     assert!(!html.contains("badge state new") && html.contains("</span> seen</span>"));
@@ -83,7 +83,7 @@ fn a_directory_alone_reports_nothing_as_new() {
 fn a_shard_is_shown_alone_unless_others_share_the_directory() {
     let root = tempfile::tempdir().unwrap();
     let plan = synthetic::plan("2026-01-01", 8);
-    let directory = CampaignFolder::plan(root.path(), &plan).unwrap();
+    let directory = CampaignDirectory::plan(root.path(), &plan).unwrap();
     let ran = |place: usize, verdict| {
         let unit = &plan.units[place];
         directory
@@ -123,7 +123,7 @@ fn databases_in_one_directory_have_a_page_each() {
 }
 
 /// A night of a campaign by the name `other`.
-fn of_another_campaign(root: &Path) -> CampaignFolder {
+fn of_another_campaign(root: &Path) -> CampaignDirectory {
     let mut other = synthetic::plan("2026-01-01", 4);
     other.header.campaign = "other".into();
     let text = other.text();
@@ -136,7 +136,7 @@ fn of_another_campaign(root: &Path) -> CampaignFolder {
         Plan::parse(&text).is_err(),
         "the hash is of the campaign's name too"
     );
-    CampaignFolder::plan(&root.join("other"), &other).unwrap()
+    CampaignDirectory::plan(&root.join("other"), &other).unwrap()
 }
 
 #[test]

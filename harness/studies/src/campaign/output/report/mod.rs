@@ -17,7 +17,7 @@ use crate::campaign::output::formats::title;
 use crate::campaign::output::summary::Findings;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::storage::database::Nights;
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::campaign::storage::results::Night;
 use crate::campaign::storage::setup::Setup;
@@ -94,7 +94,7 @@ impl Report {
     /// # Errors
     /// If the directory cannot be read.
     pub fn of_directory(
-        directory: &CampaignFolder,
+        directory: &CampaignDirectory,
         partition: Partition,
         known: &KnownIssues,
     ) -> Result<Self> {

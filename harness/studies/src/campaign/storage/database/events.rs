@@ -4,7 +4,7 @@ use rusqlite::{Connection, Transaction, params};
 
 use super::{Nights, failure};
 use crate::campaign::planning::plan::Header;
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::{Event, StoredEvent};
 use crate::campaign::tracking::Ledger;
 use crate::failure::{Failure, Result};
@@ -22,7 +22,7 @@ pub(super) fn merge(
     transaction: &Transaction<'_>,
     name: &str,
     header: &Header,
-    directory: &CampaignFolder,
+    directory: &CampaignDirectory,
 ) -> Result<()> {
     let (campaign, night) = (&header.campaign, &header.night);
     for (stored, _) in Event::files(directory)? {

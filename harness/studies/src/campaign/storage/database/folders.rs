@@ -9,7 +9,7 @@ use rusqlite::{Transaction, params};
 
 use super::Nights;
 use crate::campaign::planning::plan::Header;
-use crate::campaign::storage::directory::CampaignFolder;
+use crate::campaign::storage::directory::CampaignDirectory;
 use crate::failure::Result;
 
 /// The table, since version 2.
@@ -25,7 +25,7 @@ pub(super) fn note(
     transaction: &Transaction<'_>,
     (campaign, night): (&str, &str),
     file: &Path,
-    directory: &CampaignFolder,
+    directory: &CampaignDirectory,
 ) -> rusqlite::Result<()> {
     let path = file
         .canonicalize()

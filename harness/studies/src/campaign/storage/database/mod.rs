@@ -16,7 +16,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 
 pub(crate) use self::folders::relative;
 use crate::campaign::planning::plan::{Header, Plan, sha256};
-use crate::campaign::storage::directory::{CampaignFolder, write_durably};
+use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::Night;
 use crate::failure::{Failure, Result};
@@ -188,7 +188,7 @@ impl Nights {
     ///
     /// # Errors
     /// [`Failure::Input`] if a plan or a result is invalid, or the campaign has another plan with the same label.
-    pub fn merge(&mut self, directories: &[CampaignFolder]) -> Result<()> {
+    pub fn merge(&mut self, directories: &[CampaignDirectory]) -> Result<()> {
         let name = self.name.clone();
         let fail = |error: rusqlite::Error| failure(&name, &error);
         let transaction = self

@@ -15,9 +15,9 @@ fn directory(
     night: &str,
     part: impl Fn(usize) -> bool,
     attempt: u64,
-) -> CampaignFolder {
+) -> CampaignDirectory {
     let plan = synthetic::plan(night, 12);
-    let directory = CampaignFolder::plan(&root.path().join(name), &plan).unwrap();
+    let directory = CampaignDirectory::plan(&root.path().join(name), &plan).unwrap();
     let verdicts = [RunVerdict::Pass, RunVerdict::Unknown, RunVerdict::Violation];
     for (at, unit) in plan.units.iter().enumerate().filter(|(at, _)| part(*at)) {
         let verdict = verdicts[(at + attempt as usize) % 3];
@@ -42,7 +42,7 @@ fn rows(path: &Path) -> Vec<String> {
         .collect()
 }
 
-fn parts(root: &TempDir) -> Vec<CampaignFolder> {
+fn parts(root: &TempDir) -> Vec<CampaignDirectory> {
     vec![
         directory(root, "a", "2026-01-30", |_| true, 0),
         directory(root, "b", "2026-01-31", |at| at % 2 == 0, 0),
@@ -53,7 +53,7 @@ fn parts(root: &TempDir) -> Vec<CampaignFolder> {
     ]
 }
 
-fn merged(path: &Path, order: &[usize], parts: &[CampaignFolder]) -> Vec<String> {
+fn merged(path: &Path, order: &[usize], parts: &[CampaignDirectory]) -> Vec<String> {
     let mut database = Nights::create(path).unwrap();
     for at in order {
         database.merge(std::slice::from_ref(&parts[*at])).unwrap();
@@ -113,7 +113,7 @@ fn first_unit_of(results: &[Record], order: &[usize]) -> Record {
     let plan = synthetic::plan("2026-01-31", 2);
     let mut database = Nights::create(&root.path().join("nights.sqlite")).unwrap();
     for at in order {
-        let directory = CampaignFolder::plan(&root.path().join(at.to_string()), &plan).unwrap();
+        let directory = CampaignDirectory::plan(&root.path().join(at.to_string()), &plan).unwrap();
         directory.keep(&plan.units[0], &results[*at]).unwrap();
         database.merge(&[directory]).unwrap();
     }
@@ -170,7 +170,7 @@ fn two_plans_for_one_date_are_rejected_and_nothing_is_merged() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("nights.sqlite");
     let good = directory(&root, "a", "2026-01-31", |_| true, 0);
-    let other = CampaignFolder::plan(&root.path().join("b"), &synthetic::plan("2026-01-31", 14)).unwrap();
+    let other = CampaignDirectory::plan(&root.path().join("b"), &synthetic::plan("2026-01-31", 14)).unwrap();
     let failure = Nights::create(&path)
         .unwrap()
         .merge(&[good.clone(), other.clone()])
