@@ -142,8 +142,8 @@ pub struct Claim {
     /// The anomaly, if the claim is violated, as `check` names it: `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
-    /// The pattern of the ops in [`Self::shown_by`], which groups equivalent violations: `write a > write b >
-    /// read a`.
+    /// The pattern of the ops in [`Self::shown_by`], which groups equivalent violations:
+    /// `write a > write b > read a`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<String>,
     /// The ops of the smallest violating history. For one claim, they are also the run's counterexample.

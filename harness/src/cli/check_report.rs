@@ -79,8 +79,8 @@ impl FileReport {
         About {
             format: self.format,
             model: self.model,
-            // A violation among some reads is also one among all reads, and only a named mode can be
-            // reported.
+            // A violation among some reads is also one among all reads, and a witness can refer only to a
+            // named mode.
             read_mode: self.read_mode.as_deref().filter(|mode| *mode != NAMELESS),
             initial: self.initial.as_deref(),
         }

@@ -17,8 +17,8 @@ const TEXT_CHARS_MOST: usize = 300;
 const TEXT_CHARS_LEAST: usize = 24;
 /// The maximum length of an object or process name, in characters.
 const NAME_CHARS: usize = 80;
-/// The budget for all linearizations, in ops outside their shared prefixes. Those of the smallest objects are
-/// omitted first.
+/// The budget for all linearizations, in ops outside their shared prefixes. Objects use it in the order of
+/// the report. A linearization that does not fit is omitted, with the later ones of its object.
 const MAX_ORDER_OPS: usize = 1_000_000;
 
 /// Bits of the `flags` column, read by `assets/history_ops.js`; the outcome is in bits 0 and 1.

@@ -14,7 +14,7 @@ use super::thin::{MAX_ORDINARY, Point, thin};
 use crate::format;
 use crate::timeline::refused;
 
-/// The slowest of every this many `ok` ops are outliers, which downsampling must keep.
+/// The slowest `1 / OUTLIER_ONE_IN` of all `ok` ops are outliers, which downsampling must keep.
 const OUTLIER_ONE_IN: usize = 200;
 
 /// The latency of each op by the time of its invocation.

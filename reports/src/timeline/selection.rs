@@ -10,7 +10,7 @@ use crate::report::{ReadStaleness, RunData};
 pub(crate) const MAX_OPS: usize = 100_000;
 /// Ops of the counterexample's key kept on either side of each of its ops.
 const NEIGHBOURS: usize = 100;
-/// The slowest of every this many `ok` ops count as outliers.
+/// The slowest `1 / OUTLIER_ONE_IN` of all `ok` ops count as outliers.
 const OUTLIER_ONE_IN: usize = 1_000;
 
 /// The ops chosen, and what was left out.

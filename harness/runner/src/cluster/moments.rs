@@ -1,4 +1,4 @@
-//! Detects the triggers that faults wait for, from the statuses of the nodes.
+//! Detects the cluster states that faults wait for ([`Moment`]), from the statuses of the nodes.
 
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering;

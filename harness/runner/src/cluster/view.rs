@@ -29,7 +29,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_SUPERVISED: Duration = Duration::from_millis(250);
 /// The same while the cluster starts, so that polling does not delay the run.
 const POLL_INTERVAL_AT_START: Duration = Duration::from_millis(10);
-/// The same while a fault waits for its trigger.
+/// The same while a fault waits for a cluster state, such as an election.
 const POLL_INTERVAL_CLOSELY: Duration = Duration::from_millis(5);
 
 /// A node counts as blocked once a transaction has been in doubt for this many milliseconds, which is far
@@ -51,7 +51,7 @@ pub(crate) struct View {
     /// Whether no node responded just before the first fault was injected, or at the end of a run without
     /// faults.
     pub(crate) fell_silent: AtomicBool,
-    /// Whether a fault is waiting for its trigger. `hurry` wakes the pollers when that wait begins.
+    /// Whether a fault is waiting for a cluster state. `hurry` wakes the pollers when that wait begins.
     pub(crate) closely: AtomicBool,
     pub(crate) hurry: Notify,
     digests: Mutex<Digests>,

@@ -10,8 +10,8 @@ const GAP: usize = 2;
 const WRAPPED_MIN: usize = 24;
 
 /// Rows under a heading. Text is left-aligned, and numbers are right-aligned. If the terminal is too narrow,
-/// the last column is wrapped. If that is not enough, optional columns are dropped, from the right. A table
-/// that still does not fit becomes a list.
+/// the last column is wrapped. If that is not enough, the table is [folded](Self::folding) if it allows that,
+/// and then optional columns are dropped, from the right. A table that still does not fit becomes a list.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     columns: Vec<Column>,
