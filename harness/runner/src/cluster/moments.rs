@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn triggers_are_detected_from_node_statuses() {
+    fn moments_are_detected_from_node_statuses() {
         use Moment::{BeforeCommit, DuringSnapshot, DuringSynchronization};
         let leader = |committed| status(Role::Leader, committed, 500, CatchUp::None);
         let follower = |last, catch_up| status(Role::Follower, 1, last, catch_up);

@@ -1,4 +1,4 @@
-//! Keys that are written, and watched: every watcher is told every change, once, in order, from the revision on that it asks for.
+//! Writes and watches of keys. Every watcher must receive each change once and in order, from the requested revision.
 
 use std::collections::HashMap;
 
@@ -17,7 +17,7 @@ pub const WATCH: Ops = Ops {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
             next: 0,
-            places: HashMap::new(),
+            next_revisions: HashMap::new(),
             greatest: 0,
             finally_delivered: 0,
         })
@@ -42,18 +42,18 @@ struct Watch {
     random: Random,
     mix: Mix,
     next: i64,
-    /// The revision from which on each thread watches next.
-    places: HashMap<Thread, i64>,
-    /// The greatest revision that a writer was told.
+    /// The revision at which each thread's next watch starts.
+    next_revisions: HashMap<Thread, i64>,
+    /// The greatest revision that a write returned.
     greatest: i64,
     /// The greatest revision that a final watch returned.
     finally_delivered: i64,
 }
 
 impl Watch {
-    /// All that has changed since the thread was told last.
+    /// A watch for all changes since the last one that the thread received.
     fn watch(&self, thread: Thread) -> Op {
-        let from = Value::from(self.places.get(&thread).copied().unwrap_or(1));
+        let from = Value::from(self.next_revisions.get(&thread).copied().unwrap_or(1));
         Op {
             f: "watch",
             request: request("watch", [("from", from.clone())]),
@@ -100,7 +100,7 @@ impl OpGenerator for Watch {
         let events = field(response, "watch_ok", "events", what, fits)?;
         let last = events.as_array().and_then(|events| events.last()?[0].as_i64());
         if let Some(last) = last {
-            self.places.insert(thread, last.saturating_add(1));
+            self.next_revisions.insert(thread, last.saturating_add(1));
             if op.mark == Some(Mark::Final) {
                 self.finally_delivered = self.finally_delivered.max(last);
             }
@@ -119,10 +119,13 @@ impl OpGenerator for Watch {
 
     /// Watches until it has received the last acknowledged change. It requests that one again, to show that it survived.
     fn last(&mut self, thread: Thread, before: Option<&Value>) -> Option<Op> {
-        if let Some(next) = self.places.get_mut(&thread).filter(|_| before.is_none()) {
+        if let Some(next) = self.next_revisions.get_mut(&thread).filter(|_| before.is_none()) {
             *next = self.greatest.max(1).min(*next);
         }
-        let is_behind = self.places.get(&thread).is_none_or(|next| *next <= self.greatest);
+        let is_behind = self
+            .next_revisions
+            .get(&thread)
+            .is_none_or(|next| *next <= self.greatest);
         (before.is_none() || is_behind && self.greatest > 0).then(|| Op {
             mark: Some(Mark::Final),
             ..self.watch(thread)
