@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use splitbrain_systems::SystemSpec;
-use splitbrain_systems::compose::{Environment, Project};
+use splitbrain_systems::compose::{Environment, Project, SpecError};
 
 use crate::failure::{Failure, Result};
 use crate::fetch::image;
@@ -50,5 +50,8 @@ pub fn spec(path: &Path) -> Result<SystemSpec> {
     for warning in &project.warnings {
         output::note_once(output::paragraph(&format!("warning: {warning}"), 0, output::width()).trim_end());
     }
-    system.map_err(|problem| failure.take().unwrap_or_else(|| invalid(path, &problem)))
+    system.map_err(|error| match error {
+        SpecError::Invalid(problem) => invalid(path, &problem),
+        SpecError::ImageUnavailable => failure.take().expect("getting the image failed"),
+    })
 }

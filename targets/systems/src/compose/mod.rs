@@ -18,6 +18,7 @@ use std::path::{Component, Path, PathBuf};
 
 use serde_json::{Map, Value};
 
+pub use system::SpecError;
 pub use variables::Environment;
 
 use crate::file::dependency_cycle;

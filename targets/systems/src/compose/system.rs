@@ -27,12 +27,27 @@ const DERIVED: [&str; 8] = [
 /// Returns whether an image has this directory, or `None` if the image is unavailable. Its arguments are the image, the command that builds it, and the directory.
 type HasDirectory<'a> = &'a dyn Fn(&str, &str, &str) -> Option<bool>;
 
+/// Why a project does not describe a system.
+#[derive(Debug, PartialEq, Eq)]
+pub enum SpecError {
+    /// It uses an unsupported feature, or its `x-splitbrain` is invalid. The text has the cause and the fix.
+    Invalid(String),
+    /// An image that must be searched for test templates is unavailable.
+    ImageUnavailable,
+}
+
+impl From<String> for SpecError {
+    fn from(problem: String) -> Self {
+        Self::Invalid(problem)
+    }
+}
+
 impl Project {
     /// The system that the project describes.
     ///
     /// # Errors
-    /// The cause and the fix, if it uses an unsupported feature or its `x-splitbrain` is invalid.
-    pub fn spec(&mut self, has_directory: HasDirectory<'_>) -> Result<SystemSpec, String> {
+    /// See [`SpecError`].
+    pub fn spec(&mut self, has_directory: HasDirectory<'_>) -> Result<SystemSpec, SpecError> {
         self.check_features()?;
         let model = self.model.clone();
         let mut services = fields(&model["services"]).clone();
@@ -108,14 +123,14 @@ impl Project {
             names
         });
         if with_clients.is_empty() {
-            return Err(format!(
+            return Err(SpecError::Invalid(format!(
                 "no service is subject to faults; add one to `services`, or shorten `{EXTENSION}.exempt`"
-            ));
+            )));
         }
         if let Some(name) = with_clients.iter().find(|name| exempt.contains(name)) {
-            return Err(format!(
+            return Err(SpecError::Invalid(format!(
                 "{name} is in `{EXTENSION}.nodes`, but it is exempt from faults; remove it from one list"
-            ));
+            )));
         }
         let groups = take_groups(&mut settings, &services, &[&with_clients[..], &exempt].concat())?;
         let nodes = nodes(&services, &with_clients, &groups);
@@ -164,7 +179,7 @@ impl Project {
         services: &Object,
         has_driver: bool,
         has_directory: HasDirectory<'_>,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, SpecError> {
         let mut testers = Vec::new();
         let templates = settings
             .get("test-templates")
@@ -177,7 +192,7 @@ impl Project {
             if mounts_within(service, &templates)
                 || has_directory(&self.image(name, service), &self.build(name, service), &templates)
                     .or(without_image)
-                    .ok_or("an image is unavailable")?
+                    .ok_or(SpecError::ImageUnavailable)?
             {
                 testers.push(name.clone());
             }

@@ -23,8 +23,23 @@ fn read(files: &[(&str, &str)]) -> (Result<Project, String>, TempDir) {
 /// The system and the warnings. Only the image `tester` has test templates.
 fn system(text: &str) -> Result<(SystemSpec, Vec<String>), String> {
     let mut project = read(&[("compose.yaml", text)]).0?;
-    let file = project.spec(&|image, _, _| Some(image == "tester"))?;
-    Ok((file, project.warnings))
+    match project.spec(&|image, _, _| Some(image == "tester")) {
+        Ok(file) => Ok((file, project.warnings)),
+        Err(SpecError::Invalid(problem)) => Err(problem),
+        Err(SpecError::ImageUnavailable) => unreachable!(),
+    }
+}
+
+#[test]
+fn an_optional_image_does_not_hide_invalid_settings() {
+    let error = |settings: &str| {
+        let text = format!("services: {{ a: {{ image: a }} }}\nx-splitbrain: {settings}");
+        let mut project = read(&[("compose.yaml", &text)]).0.unwrap();
+        project.spec(&|_, _, _| None).unwrap_err()
+    };
+    let invalid = error("{ client: { driver: etcd }, failovr: true }");
+    assert!(matches!(invalid, SpecError::Invalid(text) if text.contains("failovr")));
+    assert_eq!(error("{}"), SpecError::ImageUnavailable);
 }
 
 #[test]
