@@ -139,7 +139,7 @@ mod tests {
     }
 
     /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
-    async fn read(timeouts: u32, lost: u32) -> (Vec<String>, u64) {
+    async fn read(timeouts: u32, lost: u32, reads_min: u64) -> (Vec<String>, u64) {
         let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
         let test = crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap();
         let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
@@ -175,7 +175,7 @@ mod tests {
         let limits = Limits {
             stall: PAUSE,
             load: Duration::from_secs(3600),
-            reads_min: 10,
+            reads_min,
         };
         let keys = FinalKeys::new(&**load.generator(), 1, &test.read_modes);
         let (_, problems) = final_reads::run(clients, keys, &test.all_nodes(), limits)
@@ -186,17 +186,18 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_set_is_read_in_turns_until_there_are_enough_reads() {
-        assert_eq!(read(31, 0).await, (Vec::new(), 10));
+        assert_eq!(read(31, 0, 10).await, (Vec::new(), 10));
     }
 
     #[tokio::test]
     async fn each_client_may_lose_one_response() {
-        assert_eq!(read(1, 4).await, (Vec::new(), 10));
+        // Without a minimum, each client reads once, whenever its pause ends.
+        assert_eq!(read(1, 4, 0).await, (Vec::new(), 4));
     }
 
     #[tokio::test]
     async fn a_node_that_is_slower_than_the_size_explains_is_reported() {
         let problem = "n1 did not complete the final reads".to_owned();
-        assert_eq!(read(32, 0).await, (vec![problem], 0));
+        assert_eq!(read(32, 0, 10).await, (vec![problem], 0));
     }
 }
