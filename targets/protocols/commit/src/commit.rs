@@ -123,8 +123,8 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             Message::Commit { id } => self.on_commit(from, id),
             Message::Committed { id } => self.on_committed(from, id),
             Message::Abort { id } => self.on_abort(id),
-            Message::Ask { id } => self.on_decision_request(from, id),
-            Message::Told { id, standing } => self.on_decision_response(from, id, standing),
+            Message::DecisionRequest { id } => self.on_decision_request(from, id),
+            Message::DecisionResponse { id, status } => self.on_decision_response(from, id, status),
         }
     }
 

@@ -80,7 +80,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
             id,
             transaction,
             has_locks,
-            until: self.now.plus_micros(self.options.patience_us),
+            until: self.now.plus_micros(self.options.vote_timeout_us),
             age: None,
             attempts: 0,
         });

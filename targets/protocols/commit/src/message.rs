@@ -72,16 +72,16 @@ pub enum Message {
         id: TxnId,
     },
     /// A decision request from an in-doubt participant.
-    Ask {
+    DecisionRequest {
         /// The transaction.
         id: TxnId,
     },
     /// The response to a decision request.
-    Told {
+    DecisionResponse {
         /// The transaction.
         id: TxnId,
         /// The transaction's state at the sender.
-        standing: Standing,
+        status: TransactionStatus,
     },
 }
 
@@ -115,7 +115,7 @@ pub enum Vote {
 
 /// The state of a transaction at a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum TransactionStatus {
     /// The node is its coordinator and has not decided yet.
     Deciding,
     /// The node voted yes and does not know the decision.

@@ -8,7 +8,7 @@ use crate::mutants::Mutant;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
     /// How long after the client's request a coordinator waits for all votes before it aborts.
-    pub patience_us: u64,
+    pub vote_timeout_us: u64,
     /// The failure detection timeout. In 2PC an in-doubt participant then asks other nodes for the decision. In 3PC it
     /// decides with them, so this must exceed the longest round trip, including a disk sync.
     pub silence_us: u64,
@@ -30,7 +30,7 @@ splitbrain_consensus::configurable!(Options, crate::MUTANTS);
 impl Default for Options {
     fn default() -> Self {
         Self {
-            patience_us: 400_000,
+            vote_timeout_us: 400_000,
             silence_us: 200_000,
             retransmit_timeout_us: 80_000,
             retry_after_us: 2_000,
@@ -48,7 +48,7 @@ impl Options {
     /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
         let settings = vec![
-            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("patience-ms", &mut self.vote_timeout_us),
             Setting::millis("silence-ms", &mut self.silence_us),
             Setting::millis("repeat-after-ms", &mut self.retransmit_timeout_us),
             Setting::millis("retry-after-ms", &mut self.retry_after_us),

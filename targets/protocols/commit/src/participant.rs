@@ -116,7 +116,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         if !self.participating.get(&id).is_some_and(is_waiting) || !self.locks.has_all(id) {
             return;
         }
-        let (now, timeout_us) = (self.now, self.options.patience_us);
+        let (now, timeout_us) = (self.now, self.options.vote_timeout_us);
         let Some(txn) = self.participating.get_mut(&id) else {
             return;
         };

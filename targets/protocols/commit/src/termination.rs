@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use splitbrain_consensus::{NodeId, Time};
 
 use crate::AtomicCommit;
-use crate::message::{Message, Record, Standing, TxnId};
+use crate::message::{Message, Record, TransactionStatus, TxnId};
 use crate::mutants::Mutant;
 use crate::participant::{Ended, ParticipantState, Participation};
 
@@ -27,7 +27,7 @@ pub(crate) struct Termination {
     /// The number of decision requests since it last heard from an active coordinator.
     rounds: u32,
     /// This round's responses from nodes that do not know the decision either.
-    responses: BTreeMap<NodeId, Standing>,
+    responses: BTreeMap<NodeId, TransactionStatus>,
     /// When to start the next round.
     next: Time,
     /// Whether this node restarted while in doubt, in which case others may have decided without it.
@@ -111,7 +111,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         txn.termination.rounds += 1;
         txn.termination.responses.clear();
         txn.termination.next = next;
-        self.send_all(recipients, &Message::Ask { id });
+        self.send_all(recipients, &Message::DecisionRequest { id });
     }
 
     /// Applies the 3PC termination rule once a round to all nodes has timed out. Returns whether it could decide.
@@ -130,7 +130,7 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
         if txn.termination.rounds < 2 || !may_decide {
             return false;
         }
-        let is_pre_committed = |standing: &Standing| *standing == Standing::PreCommitted;
+        let is_pre_committed = |status: &TransactionStatus| *status == TransactionStatus::PreCommitted;
         if txn.state == ParticipantState::PreCommitted || responses.values().any(is_pre_committed) {
             txn.termination.reset(next);
             let participants = txn.participants.clone();
@@ -159,35 +159,35 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
     }
 
     pub(crate) fn on_decision_request(&mut self, from: NodeId, id: TxnId) {
-        let standing = self.standing(id);
-        self.send_after(from, Message::Told { id, standing });
+        let status = self.transaction_status(id);
+        self.send_after(from, Message::DecisionResponse { id, status });
     }
 
     /// The transaction's state at this node. If the node has not voted, it aborts, and logs that because others may now
     /// rely on it.
-    fn standing(&mut self, id: TxnId) -> Standing {
+    fn transaction_status(&mut self, id: TxnId) -> TransactionStatus {
         if self.unacknowledged.contains_key(&id) {
-            return Standing::Committed;
+            return TransactionStatus::Committed;
         }
         if self.coordinating.contains_key(&id) {
-            return Standing::Deciding;
+            return TransactionStatus::Deciding;
         }
         match self.participating.get(&id).map(|txn| txn.state) {
-            Some(ParticipantState::Uncertain) => return Standing::Uncertain,
-            Some(ParticipantState::PreCommitted) => return Standing::PreCommitted,
+            Some(ParticipantState::Uncertain) => return TransactionStatus::Uncertain,
+            Some(ParticipantState::PreCommitted) => return TransactionStatus::PreCommitted,
             Some(ParticipantState::Waiting) => self.end(id, false),
             None => {}
         }
         let ended = self.ended.get(&id).copied();
         if ended.is_some_and(|ended| ended.is_committed) {
-            return Standing::Committed;
+            return TransactionStatus::Committed;
         }
         if ended.is_none() && id.node == self.id {
             // Presumed abort: a coordinator without a commit record did not commit. In 3PC, others may have committed
             // after it crashed.
             return match Self::HAS_PRE_COMMIT && id.incarnation != self.incarnation {
-                true => Standing::Forgotten,
-                false => Standing::Aborted,
+                true => TransactionStatus::Forgotten,
+                false => TransactionStatus::Aborted,
             };
         }
         let is_logged = ended.is_some_and(|ended| ended.is_logged);
@@ -202,23 +202,23 @@ impl<const PHASES: u8> AtomicCommit<PHASES> {
                 },
             );
         }
-        Standing::Aborted
+        TransactionStatus::Aborted
     }
 
-    pub(crate) fn on_decision_response(&mut self, from: NodeId, id: TxnId, standing: Standing) {
-        if standing == Standing::Aborted {
+    pub(crate) fn on_decision_response(&mut self, from: NodeId, id: TxnId, status: TransactionStatus) {
+        if status == TransactionStatus::Aborted {
             self.on_aborted_elsewhere(id);
         }
         let next = self.now.plus_micros(self.options.silence_us);
         let Some(txn) = self.participating.get_mut(&id).filter(|txn| txn.has_voted()) else {
             return;
         };
-        match standing {
-            Standing::Committed => self.end(id, true),
-            Standing::Aborted => self.end(id, false),
-            Standing::Deciding => txn.termination.reset(next),
-            Standing::Uncertain | Standing::PreCommitted | Standing::Forgotten => {
-                txn.termination.responses.insert(from, standing);
+        match status {
+            TransactionStatus::Committed => self.end(id, true),
+            TransactionStatus::Aborted => self.end(id, false),
+            TransactionStatus::Deciding => txn.termination.reset(next),
+            TransactionStatus::Uncertain | TransactionStatus::PreCommitted | TransactionStatus::Forgotten => {
+                txn.termination.responses.insert(from, status);
             }
         }
     }

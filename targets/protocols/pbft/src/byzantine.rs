@@ -85,7 +85,7 @@ impl Pbft {
             Message::Prepare { view, .. } | Message::Commit { view, .. } => {
                 Forgery::Instead(self.echo_votes(to, *view))
             }
-            Message::Standing(_) => {
+            Message::Status(_) => {
                 let echo = self.echo_votes(to, self.view);
                 Forgery::Instead([vec![message.clone()], echo].concat())
             }

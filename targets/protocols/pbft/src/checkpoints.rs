@@ -232,7 +232,7 @@ impl Pbft {
             false => self.size.weak(),
         };
         let since = |time| self.now.micros_since(time);
-        let is_stuck = since(self.execution.at) >= self.options.patience_us / 2;
+        let is_stuck = since(self.execution.at) >= self.options.view_change_timeout_us / 2;
         let transfer = self.checkpoints.incoming.as_ref();
         let is_late = transfer
             .is_none_or(|incoming| since(incoming.requested_at) >= self.options.retransmit_timeout_us);

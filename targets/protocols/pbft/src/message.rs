@@ -113,7 +113,7 @@ pub struct NewView {
 
 /// A status message. Replicas broadcast it periodically, so that peers can retransmit what the sender has missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Standing {
+pub struct StatusMessage {
     /// The sender's view.
     pub view: View,
     /// Whether that view is active at the sender, as opposed to pending.
@@ -218,7 +218,7 @@ pub enum Message {
     /// Starts a view.
     NewView(NewView),
     /// The sender's status.
-    Standing(Standing),
+    Status(StatusMessage),
     /// Committed values with consecutive sequence numbers, for a lagging replica.
     Learned {
         /// The sequence number of the first value.

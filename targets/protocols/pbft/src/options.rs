@@ -9,7 +9,7 @@ use crate::mutants::Mutant;
 pub struct Options {
     /// The view-change timeout: how long execution may stall with a request pending before a replica suspects the
     /// primary. It doubles with each view that executes nothing.
-    pub patience_us: u64,
+    pub view_change_timeout_us: u64,
     /// The interval between status messages.
     pub heartbeat_interval_us: u64,
     /// The retransmission timeout for requests.
@@ -29,7 +29,7 @@ splitbrain_consensus::configurable!(Options, crate::MUTANTS);
 impl Default for Options {
     fn default() -> Self {
         Self {
-            patience_us: 300_000,
+            view_change_timeout_us: 300_000,
             heartbeat_interval_us: 40_000,
             retransmit_timeout_us: 100_000,
             checkpoint_interval: 500,
@@ -47,7 +47,7 @@ impl Options {
     /// If there is no such option, or it does not accept the value.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), OptionError> {
         let settings = vec![
-            Setting::millis("patience-ms", &mut self.patience_us),
+            Setting::millis("patience-ms", &mut self.view_change_timeout_us),
             Setting::millis("heartbeat-interval-ms", &mut self.heartbeat_interval_us),
             Setting::millis("repeat-after-ms", &mut self.retransmit_timeout_us),
             Setting::count("checkpoint-interval", &mut self.checkpoint_interval),

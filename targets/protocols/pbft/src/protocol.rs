@@ -47,7 +47,7 @@ impl Protocol for Pbft {
             Message::ViewChange(change) => self.on_view_change(from, change),
             Message::Vouch { view, seen } => self.on_view_change_ack(from, view, seen),
             Message::NewView(new_view) => self.on_new_view(from, new_view),
-            Message::Standing(standing) => self.on_status(from, standing),
+            Message::Status(status) => self.on_status(from, status),
             Message::Learned { first, values } => self.on_learned(from, first, values),
             Message::Fetch { seq, offset } => self.on_fetch(from, seq, offset),
             Message::Piece {

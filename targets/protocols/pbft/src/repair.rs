@@ -7,7 +7,7 @@ use splitbrain_consensus::{NodeId, Time};
 
 use crate::Pbft;
 use crate::digest::Digest;
-use crate::message::{Message, Seq, Standing, Value, View, Vote};
+use crate::message::{Message, Seq, StatusMessage, Value, View, Vote};
 use crate::pbft::MESSAGE_BYTES_MAX;
 
 /// A pending request expires after this many retransmission intervals without a retransmission.
@@ -20,7 +20,7 @@ pub(crate) struct Repair {
     /// When to send the next status message.
     pub(crate) next_heartbeat: Time,
     /// The latest status of each peer.
-    others: BTreeMap<NodeId, Standing>,
+    others: BTreeMap<NodeId, StatusMessage>,
 }
 
 impl Repair {
@@ -40,8 +40,9 @@ impl Repair {
 
     /// The number of peers that are active in `view` with this new-view message.
     pub(crate) fn count_with_new_view(&self, view: View, new_view: Digest) -> usize {
-        let is_in =
-            |status: &&Standing| status.view == view && status.active && status.new_view == Some(new_view);
+        let is_in = |status: &&StatusMessage| {
+            status.view == view && status.active && status.new_view == Some(new_view)
+        };
         self.others.values().filter(is_in).count()
     }
 }
@@ -63,17 +64,17 @@ impl Pbft {
             self.send_view_change();
             self.send_view_change_ack();
         }
-        self.broadcast(&Message::Standing(self.status_message()));
+        self.broadcast(&Message::Status(self.status_message()));
     }
 
-    fn status_message(&self) -> Standing {
+    fn status_message(&self) -> StatusMessage {
         let Self {
             execution,
             view_change,
             ..
         } = self;
         let new_view = view_change.new_view.as_ref().filter(|_| self.active);
-        Standing {
+        StatusMessage {
             view: self.view,
             active: self.active,
             new_view: new_view.map(|(digest, _)| *digest),
@@ -87,7 +88,7 @@ impl Pbft {
         }
     }
 
-    pub(crate) fn on_status(&mut self, from: NodeId, status: Standing) {
+    pub(crate) fn on_status(&mut self, from: NodeId, status: StatusMessage) {
         let before = self.repair.others.insert(from, status);
         if status.view < self.view {
             self.discard_acks_of(from);
@@ -104,7 +105,7 @@ impl Pbft {
     }
 
     /// Retransmits what a lagging replica is missing.
-    fn retransmit_to(&mut self, to: NodeId, status: &Standing) {
+    fn retransmit_to(&mut self, to: NodeId, status: &StatusMessage) {
         let is_outside = status.view < self.view || status.view == self.view && !status.active;
         if is_outside
             && self.active

@@ -97,7 +97,7 @@ impl Pbft {
     }
 
     fn timeout_us(&self) -> u64 {
-        self.options.patience_us << self.view_change.failed.min(DOUBLINGS_MAX)
+        self.options.view_change_timeout_us << self.view_change.failed.min(DOUBLINGS_MAX)
     }
 
     /// Whether this replica suspects the primary.

@@ -248,10 +248,10 @@ fn describe(message: &Message) -> (&'static str, String) {
         Message::Commit { id } => of("Commit", id),
         Message::Committed { id } => of("Committed", id),
         Message::Abort { id } => of("Abort", id),
-        Message::Ask { id } => of("Ask", id),
-        Message::Told { id, standing } => {
+        Message::DecisionRequest { id } => of("Ask", id),
+        Message::DecisionResponse { id, status } => {
             let (kind, text) = of("Told", id);
-            (kind, format!("{text}: {standing:?}"))
+            (kind, format!("{text}: {status:?}"))
         }
     }
 }

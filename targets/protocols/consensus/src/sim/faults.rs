@@ -6,7 +6,7 @@ use rand_chacha::rand_core::Rng;
 
 use crate::NodeId;
 
-/// A kind of fault.
+/// A fault type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
     /// One random node can neither send nor receive.
@@ -68,7 +68,7 @@ pub struct PlannedFault {
     pub at_us: u64,
     /// The duration.
     pub lasts_us: u64,
-    /// The kind of fault.
+    /// The fault type.
     pub kind: FaultKind,
 }
 

@@ -7,7 +7,7 @@ use splitbrain_stage::text;
 /// Formats a message. Returns `None` for status messages.
 pub(crate) fn message(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Standing(_) => return None,
+        Message::Status(_) => return None,
         Message::Request(request) => format!("Request {}", op(&request.op)),
         Message::PrePrepare { view, first, values } => {
             format!("PrePrepare {} [{}]", self::view(*view), row(*first, values))
