@@ -75,9 +75,9 @@ pub(crate) fn cut() -> Outcome {
         fault.stop(arena)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
-            "{shape} is proven without being in force"
+            "{shape} has evidence although it is not active"
         );
-        println!("{shape}: in force {injected_ms:.1} ms");
+        println!("{shape}: injected in {injected_ms:.1} ms");
     }
     Ok(())
 }
@@ -108,7 +108,7 @@ pub(crate) fn clients() -> Outcome {
         let mut fault = faults::build(&scheduled);
         fault.set_up(arena)?;
         let targets = fault.start(arena)?;
-        ensure!(targets.len() == named.len().max(1), "{targets:?} were struck");
+        ensure!(targets.len() == named.len().max(1), "{targets:?} were targeted");
         for node in &nodes {
             ensure!(
                 cluster.ping(*node).is_some() != targets.contains(node),
@@ -136,7 +136,7 @@ pub(crate) fn clients() -> Outcome {
         fault.stop(arena)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
-            "a cut of clients is proven without being in force"
+            "a cut of clients has evidence although it is not active"
         );
     }
     Ok(())
@@ -168,7 +168,7 @@ pub(crate) fn flapping() -> Outcome {
         thread::sleep(Duration::from_millis(20));
     }
     ensure!(flaps(&down, &up), "down were {down:?}, up were {up:?}");
-    ensure!(!targets.is_empty(), "nobody was struck");
+    ensure!(!targets.is_empty(), "no node was targeted");
     let evidence = fault.evidence_during(arena)?;
     ensure_confirmed(&evidence)?;
     fault.stop(arena)?;
@@ -176,7 +176,7 @@ pub(crate) fn flapping() -> Outcome {
     ensure!(cluster.reachable().len() == 6, "not healed");
     ensure!(
         !fault.evidence_during(arena)?.is_proof(),
-        "it is proven without being in force"
+        "it has evidence although it is not active"
     );
     println!("{}", evidence.sentences.join("; "));
     Ok(())

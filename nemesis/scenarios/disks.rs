@@ -29,7 +29,7 @@ fn log(cluster: &Cluster, node: Node, request: &str) -> Result<usize, Box<dyn Er
 fn inject_at_leader(cluster: &Cluster, fault: &mut dyn Fault) -> Outcome {
     let arena = cluster.arena(&leader);
     fault.set_up(arena)?;
-    ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+    ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     Ok(())
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn power() -> Outcome {
     let arena = cluster.arena(&leader);
     ensure!(
         power.start(arena)? == [Node(1), Node(3)],
-        "not all that lived were struck"
+        "not all running nodes were targeted"
     );
     ensure_confirmed(&power.evidence_during(arena)?)?;
     power.stop(arena)?;
@@ -269,7 +269,7 @@ pub(crate) fn slow_disk() -> Outcome {
         after == before || after == before + 10,
         "{after} bytes are neither {before} nor 10 more"
     );
-    println!("of a sync under way {} bytes were kept", after - before);
+    println!("{} bytes of a sync in progress were kept", after - before);
     heal(&cluster, fault.as_mut())
 }
 

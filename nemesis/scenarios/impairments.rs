@@ -173,7 +173,7 @@ pub(crate) fn impair(kind: &str) -> Outcome {
         }
         ensure!(
             cluster.ping(LEADER).is_some(),
-            "{variant}: clients are struck, too"
+            "{variant}: clients are affected too"
         );
 
         let mut cut = build(FaultVariant::Partition(PartitionShape::IsolatedLeader), 1);
@@ -194,10 +194,10 @@ pub(crate) fn impair(kind: &str) -> Outcome {
         fault.stop(arena)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
-            "{variant} is proven without being in force"
+            "{variant} has evidence although it is not active"
         );
         println!(
-            "{variant}: in force {injected_ms:.1} ms, observed {observed_ms:.1} ms; {}",
+            "{variant}: injected in {injected_ms:.1} ms, observed {observed_ms:.1} ms; {}",
             evidence.sentences[0]
         );
     }

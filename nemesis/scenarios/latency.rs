@@ -16,7 +16,9 @@ pub(crate) fn latency(count: u16) -> Outcome {
     let cluster = Cluster::start(count)?;
     let leader = || vec![Node(1)];
     let arena = cluster.arena(&leader);
-    println!("| {count} nodes | in force, median | most | gone, median | most |\n|---|---|---|---|---|");
+    println!(
+        "| {count} nodes | injection, median | maximum | heal, median | maximum |\n|---|---|---|---|---|"
+    );
     for kind in FaultKind::ALL
         .into_iter()
         // A hold changes no firewall rule, and needs the conductor.

@@ -85,7 +85,7 @@ pub(crate) fn crash_loop() -> Outcome {
     let before = cluster.wait_until_responds(LEADER)?;
     let mut fault = build(FaultVariant::CrashLoop(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
-    ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+    ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     let mut seen = vec![before];
     let deadline = Instant::now() + Duration::from_secs(30);
     while seen.len() < 4 {
@@ -123,7 +123,7 @@ pub(crate) fn slow_cpu() -> Outcome {
     let pid = cluster.wait_until_responds(LEADER)?;
     let mut fault = build(FaultVariant::SlowCpu(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
-    ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+    ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     // Sample the process state in /proc, independently of the fault's own evidence.
     let mut stopped = 0;
     for _ in 0..200 {
@@ -150,7 +150,7 @@ pub(crate) fn slow_cpu() -> Outcome {
     );
     ensure!(
         !fault.evidence_during(arena)?.is_proof(),
-        "it is proven without being in force"
+        "it has evidence although it is not active"
     );
     Ok(())
 }
@@ -177,7 +177,7 @@ pub(crate) fn memory() -> Outcome {
     let mut spared = connect()?;
     let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
-    ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+    ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     ensure_confirmed(&fault.evidence_during(arena)?)?;
     fault.stop(arena)?;
     ensure_confirmed(&fault.evidence_after(arena)?)?;

@@ -282,7 +282,7 @@ pub(crate) fn alone() -> Outcome {
     );
     ensure!(
         targets[&2] == Node::range(5),
-        "who is not cut off any more is struck: {targets:?}"
+        "a node that is no longer isolated was targeted: {targets:?}"
     );
     Ok(())
 }

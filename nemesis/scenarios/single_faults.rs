@@ -185,10 +185,10 @@ pub(crate) fn partition() -> Outcome {
             fault.stop(arena)?;
             ensure!(
                 !fault.evidence_during(arena)?.is_proof(),
-                "{shape} is proven without being in force"
+                "{shape} has evidence although it is not active"
             );
             println!(
-                "{shape}: in force {injected_ms:.1} ms, observed {observed_ms:.1} ms, healed {healed_ms:.1} ms"
+                "{shape}: injected in {injected_ms:.1} ms, observed {observed_ms:.1} ms, healed {healed_ms:.1} ms"
             );
         }
     }
@@ -254,11 +254,11 @@ pub(crate) fn loss() -> Outcome {
         fault.stop(arena)?;
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
-            "{} is proven without being in force",
+            "{} has evidence although it is not active",
             variant.name()
         );
         println!(
-            "{}: in force {injected_ms:.1} ms, observed {observed_ms:.1} ms",
+            "{}: injected in {injected_ms:.1} ms, observed {observed_ms:.1} ms",
             variant.name()
         );
     }
@@ -349,7 +349,7 @@ pub(crate) fn pause() -> Outcome {
         }
         ensure!(
             !fault.evidence_during(arena)?.is_proof(),
-            "{set} is proven without being in force"
+            "{set} has evidence although it is not active"
         );
     }
     Ok(())
@@ -373,7 +373,10 @@ pub(crate) fn clock() -> Outcome {
             let before = read_clock(&cluster, node)?;
             let mut fault = build(variant, 1);
             fault.set_up(arena)?;
-            ensure!(fault.start(arena)? == [node], "{variant}: it was not struck");
+            ensure!(
+                fault.start(arena)? == [node],
+                "{variant}: the fault missed the node"
+            );
             std::thread::sleep(std::time::Duration::from_millis(700));
             // The width of the bounds is the round-trip time of the readings, which grows on a busy machine.
             let gained = read_clock(&cluster, node)?.gained_since(&before);
@@ -429,7 +432,7 @@ pub(crate) fn overlap() -> Outcome {
         for reverse in [false, true] {
             let mut parts: Vec<Box<dyn Fault>> = order.iter().map(|index| build(all[*index], 1)).collect();
             for fault in &mut parts {
-                ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+                ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
             }
             if reverse {
                 parts.reverse();
@@ -576,7 +579,7 @@ pub(crate) fn late() -> Outcome {
         ..cluster.arena(&leader)
     };
     let mut fault = build(FaultVariant::Pause(NodeSet::Primaries), 1);
-    ensure!(fault.start(arena)? == leader(), "the leader was not struck");
+    ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     ensure!(
         cluster.ping(LEADER).is_none(),
         "the leader answers though it is paused"
