@@ -9,7 +9,8 @@ use splitbrain_checker::certificate::{Certificate, Counted, Proof, certify, veri
 use splitbrain_checker::codec::{Content, Format, read_file, to_registers};
 use splitbrain_checker::counterexample::EvidenceOp;
 use splitbrain_checker::history::{
-    Action, Answer, Event, EventKind, Header, History, HistoryBuilder, Key, Outcome, ProcessId, Value,
+    Action, CompletionDetails, Event, EventKind, Header, History, HistoryBuilder, Key, Outcome, ProcessId,
+    Value,
 };
 use splitbrain_checker::linearizable::{Options, Verdict, check_linearizable};
 use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
@@ -90,7 +91,7 @@ fn parse(text: &str) -> History {
             open.insert(process, action);
         }
         let action = open[&process];
-        let mut result = Answer::default();
+        let mut result = CompletionDetails::default();
         let kind = match kind {
             ":invoke" => EventKind::Invoke {
                 read_mode: None,

@@ -3,8 +3,9 @@
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_checker::history::{
-    Action, Answer, DataModel, Event, EventKind, Header, HistoryBuilder, Key, NativeWriter, NodeName,
-    Outcome, Parsed, Problem, ProcessId, ReadError, ReadModeId, Value, Version, Warning, read_native,
+    Action, CompletionDetails, DataModel, Event, EventKind, Header, HistoryBuilder, Key, NativeWriter,
+    NodeName, Outcome, Parsed, Problem, ProcessId, ReadError, ReadModeId, Value, Version, Warning,
+    read_native,
 };
 
 const HEADER: &str = r#"{"splitbrain":"history","version":1,"model":"cas-register","nodes":["n1","n\"2"],"read_modes":["log","lease"]}"#;
@@ -39,17 +40,17 @@ fn events() -> Vec<Event> {
         read_mode: Some(ReadModeId(1)),
         node: Some(NodeName(1)),
     };
-    let full = Answer {
+    let full = CompletionDetails {
         observed: None,
         version: Some(Version(u64::MAX)),
         served_by: Some(NodeName(0)),
         term: Some(3),
         error: None,
     };
-    let found = |observed| Answer {
+    let found = |observed| CompletionDetails {
         observed: Some(observed),
         error: Some(22),
-        ..Answer::default()
+        ..CompletionDetails::default()
     };
     vec![
         event(0, 0, write, invoke),
@@ -71,9 +72,9 @@ fn events() -> Vec<Event> {
             6,
             0,
             Action::Read,
-            EventKind::Ok(Answer {
+            EventKind::Ok(CompletionDetails {
                 observed: Some(None),
-                ..Answer::default()
+                ..CompletionDetails::default()
             }),
         ),
         event(7, 0, cas, invoke),
@@ -81,9 +82,9 @@ fn events() -> Vec<Event> {
             8,
             0,
             cas,
-            EventKind::Info(Answer {
+            EventKind::Info(CompletionDetails {
                 error: Some(0),
-                ..Answer::default()
+                ..CompletionDetails::default()
             }),
         ),
         event(9, 2, write, invoke),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::page::json_for_script;
-use crate::report::Span;
+use crate::report::TimeRange;
 
 /// One event: a line of a log, a fault, a role change or an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ pub struct Excerpt {
 
 impl Excerpt {
     /// The data of the page's script. Times are microseconds, as on the timeline.
-    pub(crate) fn json(&self, cause: &Cause, span: Span) -> Option<String> {
+    pub(crate) fn json(&self, cause: &Cause, span: TimeRange) -> Option<String> {
         let rows = self.rows.iter().map(
             |Row {
                  entry,

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::page::json_for_script;
-use crate::report::{RunData, Span};
+use crate::report::{RunData, TimeRange};
 
 /// The numbers of messages of one class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -90,7 +90,7 @@ struct Data<'a> {
 }
 
 /// The data of the diagram as JSON, if the run has any messages.
-pub(crate) fn json(report: &RunData<'_>, span: Span) -> Option<String> {
+pub(crate) fn json(report: &RunData<'_>, span: TimeRange) -> Option<String> {
     let messages = &report
         .diagram
         .filter(|diagram| !diagram.messages.is_empty())?

@@ -8,7 +8,7 @@ use crate::counterexample::CounterexampleView;
 use crate::event_log::{Cause, Excerpt};
 use crate::format::{count, duration_ms, moment, plural, quantity};
 use crate::plots::{self, plot_run};
-use crate::report::{RunData, Span};
+use crate::report::{RunData, TimeRange};
 use crate::results::{
     Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict, StalenessFigures, SystemError,
 };
@@ -422,7 +422,7 @@ struct FaultRow<'a> {
 }
 
 impl<'a> FaultRow<'a> {
-    fn new(fault: &'a FaultRecord, results: &RunResults, span: Span) -> Self {
+    fn new(fault: &'a FaultRecord, results: &RunResults, span: TimeRange) -> Self {
         let length = fault
             .stop_ns
             .map(|stop| duration_ms(stop.saturating_sub(fault.start_ns) as f64 / 1e6));

@@ -85,12 +85,12 @@ impl<'a> RunData<'a> {
 
 /// The interval of the history's clock that a page covers, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Span {
+pub(crate) struct TimeRange {
     pub(crate) start_ns: u64,
     pub(crate) end_ns: u64,
 }
 
-impl Span {
+impl TimeRange {
     /// Seconds from the start of the span; negative before it.
     pub(crate) fn seconds(self, at_ns: u64) -> f64 {
         if at_ns >= self.start_ns {
@@ -150,7 +150,7 @@ impl RunData<'_> {
 
     /// The interval that the page covers. It starts at 0, so that times match the run's files, unless the
     /// first event is later than both an hour and the run's length, as with absolute timestamps.
-    pub(crate) fn span(&self) -> Span {
+    pub(crate) fn span(&self) -> TimeRange {
         let ops = self
             .history
             .ops
@@ -163,7 +163,7 @@ impl RunData<'_> {
             last = last.max(at);
         }
         if first > last {
-            return Span {
+            return TimeRange {
                 start_ns: 0,
                 end_ns: 1_000_000_000,
             };
@@ -174,7 +174,7 @@ impl RunData<'_> {
         } else {
             0
         };
-        Span {
+        TimeRange {
             start_ns,
             end_ns: last.max(start_ns.saturating_add(1_000_000)),
         }

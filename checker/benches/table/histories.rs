@@ -4,7 +4,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::{
-    Action, Answer, Event, EventKind, Header, History, Key, NativeWriter, Op, Outcome, ProcessId, Value,
+    Action, CompletionDetails, Event, EventKind, Header, History, Key, NativeWriter, Op, Outcome, ProcessId,
+    Value,
 };
 
 /// What a history of one register is like.
@@ -148,9 +149,9 @@ pub(crate) fn written(history: &History) -> Vec<u8> {
     for (time_ns, is_end, at) in events {
         let op = &history.ops[at];
         let kind = if is_end {
-            EventKind::Ok(Answer {
+            EventKind::Ok(CompletionDetails {
                 observed: op.observed,
-                ..Answer::default()
+                ..CompletionDetails::default()
             })
         } else {
             EventKind::Invoke {

@@ -155,9 +155,7 @@ fn calls_row(name: &str, calls: &Calls, model: BuiltIn) -> Row {
 
 fn recorded() {
     let Some(dir) = std::env::var_os("SPLITBRAIN_HISTORIES").map(PathBuf::from) else {
-        println!(
-            "| (the histories of others are left out: SPLITBRAIN_HISTORIES does not name their folder) |"
-        );
+        println!("| (third-party histories are omitted; set SPLITBRAIN_HISTORIES to their directory) |");
         return;
     };
     let expected = std::fs::read_to_string(dir.join("expected.tsv")).expect("the folder has expected.tsv");

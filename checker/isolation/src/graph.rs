@@ -416,6 +416,6 @@ impl<'g> Paths<'g> {
                 break;
             }
         }
-        best.expect("every node of a knot is on a cycle")
+        best.expect("every node of an SCC is on a cycle")
     }
 }

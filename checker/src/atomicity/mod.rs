@@ -145,8 +145,8 @@ impl KAtomicity {
             (Self::NotApplicable, _) | (_, Self::NotApplicable) => Self::NotApplicable,
             _ => {
                 let ((a, most), (b, other_most)) = (
-                    self.bounds().expect("is judged"),
-                    other.bounds().expect("is judged"),
+                    self.bounds().expect("the result has bounds"),
+                    other.bounds().expect("the result has bounds"),
                 );
                 let most = most.zip(other_most).map(|(a, b)| a.max(b));
                 Self::of_bounds(a.max(b), most)

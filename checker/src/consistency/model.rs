@@ -198,7 +198,7 @@ mod tests {
         for (at, model) in Consistency::ALL.into_iter().enumerate() {
             assert!(Consistency::Linearizable.implies(model) && model.implies(Consistency::Legal));
             for before in &Consistency::ALL[..at] {
-                assert!(!model.implies(*before), "{model} stands after {before}");
+                assert!(!model.implies(*before), "{model} is listed after {before}");
             }
         }
         let apart = [Consistency::Sequential, Consistency::MonotonicPerNode];

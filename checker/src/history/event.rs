@@ -67,16 +67,16 @@ pub enum EventKind {
         node: Option<NodeName>,
     },
     /// The operation took effect. A read must include its value.
-    Ok(Answer),
+    Ok(CompletionDetails),
     /// The operation definitely had no effect.
-    Fail(Answer),
+    Fail(CompletionDetails),
     /// The outcome is indeterminate. The process must not be used again.
-    Info(Answer),
+    Info(CompletionDetails),
 }
 
 /// The details of a completion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct CompletionDetails {
     /// What an ok read returned, or the value that a failed cas found; the inner `None` is nil.
     pub observed: Option<Option<Value>>,
     /// The version of the write, or of the value observed.

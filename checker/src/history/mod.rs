@@ -13,7 +13,7 @@ mod stream;
 mod types;
 
 pub use error::{Problem, ReadError, Warning};
-pub use event::{Answer, DataModel, Event, EventKind, Header};
+pub use event::{CompletionDetails, DataModel, Event, EventKind, Header};
 pub(crate) use native::read_native_in_scope;
 pub use native::{Parsed, read_native, read_native_file};
 pub use native_writer::NativeWriter;

@@ -16,8 +16,8 @@ use serde::{Deserialize, Deserializer};
 
 use super::native_lines::{Sizes, for_each_line};
 use super::{
-    Action, Answer, DataModel, Event, EventKind, Header, History, HistoryBuilder, Key, NodeName, Problem,
-    ProcessId, ReadError, ReadModeId, Value, Version, VersionScope, Warning,
+    Action, CompletionDetails, DataModel, Event, EventKind, Header, History, HistoryBuilder, Key, NodeName,
+    Problem, ProcessId, ReadError, ReadModeId, Value, Version, VersionScope, Warning,
 };
 use crate::text;
 
@@ -306,7 +306,7 @@ impl Line<'_> {
             }
         } else {
             let observed = if self.f == F::Read { self.value } else { self.found };
-            let response = Answer {
+            let response = CompletionDetails {
                 observed: observed.observed(if self.f == F::Read { "read" } else { "failed cas" })?,
                 version: self.version.map(Version),
                 served_by: names.node(self.served_by)?,

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use super::native::{MAGIC, VERSION};
-use super::{Action, Answer, Event, EventKind, Header, Value, VersionScope};
+use super::{Action, CompletionDetails, Event, EventKind, Header, Value, VersionScope};
 
 /// The number of bytes that are buffered before a write to the sink.
 const BUFFER_BYTES: usize = 64 * 1024;
@@ -173,7 +173,7 @@ fn format_response(
     out: &mut Vec<u8>,
     nodes: &[Vec<u8>],
     action: Action,
-    response: &Answer,
+    response: &CompletionDetails,
 ) -> io::Result<()> {
     if let Some(observed) = response.observed {
         let field: &[u8] = if action == Action::Read {

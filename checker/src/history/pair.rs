@@ -7,7 +7,8 @@ use rustc_hash::FxHashMap;
 use thiserror::Error;
 
 use super::{
-    Action, Answer, Event, EventKind, Header, History, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId,
+    Action, CompletionDetails, Event, EventKind, Header, History, NodeName, Op, OpIndex, Outcome, ProcessId,
+    ReadModeId,
 };
 
 /// Why an event cannot follow the events before it.
@@ -221,7 +222,7 @@ impl HistoryBuilder {
         event: &Event,
         now_ns: u64,
         outcome: Outcome,
-        response: Answer,
+        response: CompletionDetails,
     ) -> Result<(), EventError> {
         let process = event.process;
         let Some(state) = self.processes.get_mut(&process) else {

@@ -287,7 +287,7 @@ pub(super) fn find_orders(
                     .collect(),
             ),
             // `orders` asks for a search where a shortcut finds none.
-            Ok(Found::Refuted(_)) => unreachable!("a search tells where it got stuck"),
+            Ok(Found::Refuted(_)) => unreachable!("a search reports where it got stuck"),
             Err(exceeded) => (OrdersEnd::LimitExceeded(*exceeded), Vec::new()),
         };
         ObjectOrders {

@@ -8,7 +8,7 @@ use super::replicated::{Faults, history};
 use super::{cases, coverage, show};
 use crate::consistency::{Consistency, Models};
 use crate::history::{
-    Answer, Event, EventKind, Header, History, HistoryBuilder, Outcome, ProcessId, VersionScope,
+    CompletionDetails, Event, EventKind, Header, History, HistoryBuilder, Outcome, ProcessId, VersionScope,
 };
 use crate::linearizable::Options;
 use crate::ongoing::{Capacity, Ongoing};
@@ -36,7 +36,7 @@ fn events(history: &History) -> Vec<Event> {
         let (read_mode, node) = (op.read_mode, op.node);
         let invoked = event(op.invoked_ns, EventKind::Invoke { read_mode, node });
         events.push((op.invoked_ns, at, false, invoked));
-        let response = Answer {
+        let response = CompletionDetails {
             observed: op.observed,
             version: op.version,
             served_by: op.served_by,

@@ -10,7 +10,7 @@ use splitbrain_checker::history::{Action, Header, Outcome};
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Next, RESPONSES_AFTER_HEALING};
 use splitbrain_consensus::{NodeId, Refusal, Time, Version};
 use splitbrain_drivers::Completion;
-use splitbrain_service::forms::{Asked, Form, asked};
+use splitbrain_service::forms::{Form, TranslatedRequest, asked};
 use splitbrain_service::objects::{Object, Refused, Step};
 use splitbrain_service::wire::{Era, ErrorCode, Reply, ReplyBody, Served};
 use splitbrain_service::{Command, Leases, Query, Response as ServiceResponse};
@@ -489,7 +489,7 @@ impl<M: Copy> Clients<M> for SimClients<M> {
             self.states[thread].local_op = Some((op, now_us + duration_us));
             return None;
         };
-        let Ok(Asked { mut steps, form }) = asked(request) else {
+        let Ok(TranslatedRequest { mut steps, form }) = asked(request) else {
             let problem = format!(
                 "the bundled systems do not serve `{}`; correct the workload's `requests_of`",
                 op.f

@@ -157,7 +157,7 @@ fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterex
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Answer, Event, EventKind, Header, Outcome};
+    use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome};
     use splitbrain_checker::ongoing::Ongoing;
 
     use super::super::{Campaign, named};
@@ -179,7 +179,7 @@ mod tests {
             let (read_mode, node) = (op.read_mode, op.node);
             let invoked = event(op.invoked_ns, EventKind::Invoke { read_mode, node });
             events.push((op.invoked_ns, at, false, invoked));
-            let answer = Answer {
+            let answer = CompletionDetails {
                 observed: op.observed,
                 version: op.version,
                 served_by: op.served_by,

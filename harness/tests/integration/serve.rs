@@ -48,7 +48,7 @@ impl Server {
     }
 
     /// What it answers to these bytes.
-    fn raw(&self, request: &[u8]) -> Answer {
+    fn raw(&self, request: &[u8]) -> Response {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         stream.write_all(request).unwrap();
@@ -59,7 +59,7 @@ impl Server {
             .position(|four| four == b"\r\n\r\n")
             .unwrap_or(bytes.len());
         let head = String::from_utf8(bytes[..end].to_vec()).unwrap();
-        Answer {
+        Response {
             status: head
                 .split(' ')
                 .nth(1)
@@ -70,14 +70,14 @@ impl Server {
         }
     }
 
-    fn ask(&self, method: &str, target: &str) -> Answer {
+    fn ask(&self, method: &str, target: &str) -> Response {
         let host = format!("127.0.0.1:{}", self.port);
         self.raw(
             format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes(),
         )
     }
 
-    fn get(&self, target: &str) -> Answer {
+    fn get(&self, target: &str) -> Response {
         self.ask("GET", target)
     }
 }
@@ -90,13 +90,13 @@ impl Drop for Server {
     }
 }
 
-struct Answer {
+struct Response {
     status: u16,
     head: String,
     body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -310,22 +310,23 @@ fn files_are_what_they_are(server: &Server) {
         ("/files/latest/none", "text/plain; charset=utf-8"),
     ] {
         for method in ["GET", "HEAD"] {
-            let answer = server.ask(method, target);
-            assert_eq!(answer.header("content-type"), kind, "{method} {target}");
-            assert_eq!(answer.header("x-content-type-options"), "nosniff", "{target}");
+            let response = server.ask(method, target);
+            assert_eq!(response.header("content-type"), kind, "{method} {target}");
+            assert_eq!(response.header("x-content-type-options"), "nosniff", "{target}");
             assert!(
-                answer
+                response
                     .header("content-security-policy")
                     .contains("default-src 'none'"),
                 "{target}"
             );
-            assert_eq!(method == "HEAD", answer.body.is_empty(), "{method} {target}");
+            assert_eq!(method == "HEAD", response.body.is_empty(), "{method} {target}");
         }
     }
 }
 
 fn outsiders_get_nothing(server: &Server) {
-    let secret = |answer: &Answer| answer.text().contains("the secret") || answer.text().contains("root:");
+    let secret =
+        |response: &Response| response.text().contains("the secret") || response.text().contains("root:");
     for target in [
         "/files/out",
         "/files/etc/passwd",
@@ -340,17 +341,17 @@ fn outsiders_get_nothing(server: &Server) {
         "/../secret",
         "//etc/passwd",
     ] {
-        let answer = server.get(target);
+        let response = server.get(target);
         assert!(
-            (400..500).contains(&answer.status) && !secret(&answer),
+            (400..500).contains(&response.status) && !secret(&response),
             "{target}: {}",
-            answer.head
+            response.head
         );
     }
     for method in ["POST", "PUT", "DELETE", "OPTIONS", "TRACE", "BREW"] {
-        let answer = server.ask(method, "/");
-        assert_eq!(answer.status, 405, "{method}: {}", answer.head);
-        assert_eq!(answer.header("allow"), "get, head");
+        let response = server.ask(method, "/");
+        assert_eq!(response.status, 405, "{method}: {}", response.head);
+        assert_eq!(response.header("allow"), "get, head");
     }
     let host = |host: &str| {
         let request = format!("GET / HTTP/1.1\r\n{host}Connection: close\r\n\r\n");

@@ -11,7 +11,7 @@ use crate::assets;
 use crate::counterexample::CounterexampleView;
 use crate::format::{count, duration_ms, plural, shorten};
 use crate::page::{Badge, Fact, json_for_script};
-use crate::report::Span;
+use crate::report::TimeRange;
 use crate::results::ClaimVerdict;
 use splitbrain_checker::history::Outcome;
 
@@ -78,7 +78,7 @@ fn badge(verdict: ClaimVerdict) -> Badge {
 }
 
 /// The interval from the first invocation to the last event.
-fn span(report: &CheckReport<'_>) -> Span {
+fn span(report: &CheckReport<'_>) -> TimeRange {
     let first = report.ops.iter().map(|op| op.start).min().unwrap_or(0);
     let last = (report
         .ops
@@ -87,7 +87,7 @@ fn span(report: &CheckReport<'_>) -> Span {
         .flatten()
         .max())
     .unwrap_or(first);
-    Span {
+    TimeRange {
         start_ns: first,
         end_ns: last.max(first.saturating_add(1)),
     }

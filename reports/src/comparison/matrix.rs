@@ -8,7 +8,7 @@ use super::results::Comparison;
 use super::scenarios::{Cell, Outcome};
 use crate::counterexample::{self, Shows};
 use crate::page::href;
-use crate::report::Span;
+use crate::report::TimeRange;
 use crate::results::Counterexample;
 
 /// A cell of the matrix.
@@ -71,7 +71,7 @@ impl<'a> CellView<'a> {
             _ => Shows::Permitted,
         };
         // Times count on the history's clock, as in the report of the run.
-        let span = Span {
+        let span = TimeRange {
             start_ns: 0,
             end_ns: u64::MAX,
         };

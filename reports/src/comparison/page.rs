@@ -14,7 +14,7 @@ use crate::counterexample::{self, Shows};
 use crate::format::{count, duration_ms, plural, quantity};
 use crate::page::{Badge, Fact, PlotView, claim_badge, href, latency, verdict_badge};
 use crate::plots::{comparison_plots, isolation_plots};
-use crate::report::Span;
+use crate::report::TimeRange;
 use crate::results::{ClaimVerdict, RunVerdict};
 
 /// The page of a comparison: one HTML document that fetches nothing and runs no script but its own. Its links lead to
@@ -282,7 +282,7 @@ struct ExampleView<'a> {
 impl<'a> ExampleView<'a> {
     fn new(what: &str, shows: Shows, row: &Row, example: &'a Example) -> Self {
         // Times on the history's clock, as on the run's own page.
-        let span = Span {
+        let span = TimeRange {
             start_ns: 0,
             end_ns: u64::MAX,
         };

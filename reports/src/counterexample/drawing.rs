@@ -10,7 +10,7 @@ use askama::Template;
 
 use super::{Clock, outcome_class};
 use crate::format;
-use crate::report::Span;
+use crate::report::TimeRange;
 use crate::results::{Counterexample, CounterexampleOp};
 
 /// The maximum number of ops drawn. The table below the drawing lists all of them.
@@ -115,7 +115,11 @@ impl Shows {
 
 /// The drawing as inline SVG, once for wide and once for narrow screens, and how many of the ops it shows. `None` when there
 /// are no ops.
-pub(crate) fn draw(counterexample: &Counterexample, span: Span, shows: Shows) -> Option<(String, usize)> {
+pub(crate) fn draw(
+    counterexample: &Counterexample,
+    span: TimeRange,
+    shows: Shows,
+) -> Option<(String, usize)> {
     let named = with_nodes(counterexample);
     let ops = nearest_to_culprit(&named);
     if ops.is_empty() {
@@ -322,7 +326,7 @@ fn ticks(axis: &Axis, clock: Clock) -> Vec<Tick> {
 mod tests {
     use super::*;
 
-    const SPAN: Span = Span {
+    const SPAN: TimeRange = TimeRange {
         start_ns: 0,
         end_ns: 10_000_000_000,
     };

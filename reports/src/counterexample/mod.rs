@@ -4,19 +4,19 @@ mod cycle;
 mod drawing;
 
 use crate::format;
-use crate::report::Span;
+use crate::report::TimeRange;
 use crate::results::{Counterexample, CounterexampleOp};
 pub(crate) use drawing::{Shows, draw};
 
 /// What the ops' times mean, and how they are shown.
 #[derive(Clone, Copy)]
 struct Clock {
-    span: Span,
+    span: TimeRange,
     is_untimed: bool,
 }
 
 impl Clock {
-    fn new(counterexample: &Counterexample, span: Span) -> Self {
+    fn new(counterexample: &Counterexample, span: TimeRange) -> Self {
         Self {
             span,
             is_untimed: counterexample.untimed,
@@ -75,7 +75,7 @@ pub(crate) struct CounterexampleRow<'a> {
 }
 
 impl<'a> CounterexampleView<'a> {
-    pub(crate) fn new(found: &'a Counterexample, span: Span) -> Self {
+    pub(crate) fn new(found: &'a Counterexample, span: TimeRange) -> Self {
         let (drawing, drawn) = draw(found, span, Shows::Violation).unwrap_or_default();
         let clock = Clock::new(found, span);
         let row = |op: &'a CounterexampleOp| {

@@ -6,7 +6,7 @@ use splitbrain_checker::history::{Op, Outcome};
 use super::Plot;
 use super::axis::Axis;
 use super::bins::{Outage, Windows, moment_ns, outages};
-use super::frame::{self, Entry, Scene};
+use super::frame::{self, Entry, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
@@ -28,11 +28,11 @@ enum Cell {
 }
 
 /// A strip for each node.
-pub(super) fn plot(scene: &Scene<'_>) -> Plot {
+pub(super) fn plot(data: &PlotData<'_>) -> Plot {
     let (name, title) = ("availability", "Availability by node");
-    let history = scene.report.history;
+    let history = data.report.history;
     let nodes: Vec<usize> = (0..history.nodes.len())
-        .filter(|&node| clients_of(scene, node).next().is_some())
+        .filter(|&node| clients_of(data, node).next().is_some())
         .collect();
     if nodes.is_empty() {
         return Plot::empty(
@@ -41,7 +41,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
             "The history does not record which node each client used.",
         );
     }
-    let windows = Windows::new(scene.span);
+    let windows = Windows::new(data.span);
     let rows = nodes.len();
     // The first node on top.
     let foot = |at: usize| (rows - 1 - at) as f64;
@@ -60,16 +60,16 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         Entry::new(
             Shape::Line,
             theme::ALARM,
-            format!("no ok op ({})", scene.report.precision()),
+            format!("no ok op ({})", data.report.precision()),
         ),
     ];
     let gaps: Vec<Vec<Outage>> = nodes
         .iter()
-        .map(|&node| outages(scene, clients_of(scene, node)))
+        .map(|&node| outages(data, clients_of(data, node)))
         .collect();
-    let svg = frame::draw(scene, 40 + STRIP * rows as u32, &axis, &legend, |chart| {
+    let svg = frame::draw(data, 40 + STRIP * rows as u32, &axis, &legend, |chart| {
         for (at, &node) in nodes.iter().enumerate() {
-            draw_strip(chart, windows, &cells(scene, windows, node), foot(at))?;
+            draw_strip(chart, windows, &cells(data, windows, node), foot(at))?;
             chart.draw_series(gaps[at].iter().map(|gap| {
                 let corners = [(gap.start, foot(at) + 0.1), (gap.stop, foot(at) + 0.2)];
                 Rectangle::new(corners, theme::ALARM.filled())
@@ -93,24 +93,23 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         "Each box covers {}: fully shaded if every op was ok, blank if no op completed. The line below a \
          strip marks the {} intervals without an ok op. Longest outage: {}.",
         format::duration_ms(windows.length_ms()),
-        scene.report.precision(),
+        data.report.precision(),
         longest.collect::<Vec<_>>().join(", ")
     );
     Plot::drawn(name, title, caption, svg)
 }
 
-fn clients_of<'a>(scene: &Scene<'a>, node: usize) -> impl Iterator<Item = &'a Op> {
-    scene
-        .report
+fn clients_of<'a>(data: &PlotData<'a>, node: usize) -> impl Iterator<Item = &'a Op> {
+    data.report
         .history
         .ops
         .iter()
         .filter(move |op| op.node.is_some_and(|of| usize::from(of.0) == node))
 }
 
-fn cells(scene: &Scene<'_>, windows: Windows, node: usize) -> Vec<Cell> {
+fn cells(data: &PlotData<'_>, windows: Windows, node: usize) -> Vec<Cell> {
     let mut counts = vec![(0u64, 0u64); windows.count];
-    for op in clients_of(scene, node) {
+    for op in clients_of(data, node) {
         let (ok, all) = &mut counts[windows.of(moment_ns(op))];
         *ok += u64::from(op.outcome == Outcome::Ok);
         *all += 1;

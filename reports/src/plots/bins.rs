@@ -2,8 +2,8 @@
 
 use splitbrain_checker::history::{Op, Outcome};
 
-use super::frame::Scene;
-use crate::report::Span;
+use super::frame::PlotData;
+use crate::report::TimeRange;
 
 /// The maximum number of windows in a plot, each about three pixels wide.
 const MAX_WINDOWS: u64 = 280;
@@ -17,13 +17,13 @@ const OUTAGE_FACTOR: u64 = 10;
 /// The windows of a run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Windows {
-    span: Span,
+    span: TimeRange,
     length_ns: u64,
     pub(super) count: usize,
 }
 
 impl Windows {
-    pub(super) fn new(span: Span) -> Self {
+    pub(super) fn new(span: TimeRange) -> Self {
         let whole = span.end_ns - span.start_ns;
         let length_ns = whole.div_ceil(MAX_WINDOWS).max(SHORTEST_WINDOW_NS);
         Self {
@@ -81,7 +81,7 @@ impl Outage {
 }
 
 /// The gaps between ok completions that are far longer than usual, from the first invocation to the last event.
-pub(super) fn outages<'a>(scene: &Scene<'_>, ops: impl Iterator<Item = &'a Op>) -> Vec<Outage> {
+pub(super) fn outages<'a>(data: &PlotData<'_>, ops: impl Iterator<Item = &'a Op>) -> Vec<Outage> {
     let (mut first, mut last) = (u64::MAX, 0);
     let mut moments = Vec::new();
     for op in ops {
@@ -106,8 +106,8 @@ pub(super) fn outages<'a>(scene: &Scene<'_>, ops: impl Iterator<Item = &'a Op>) 
         SHORTEST_OUTAGE_NS.max(usual.saturating_mul(OUTAGE_FACTOR))
     };
     let outage = |pair: &[u64]| Outage {
-        start: scene.span.seconds(pair[0]),
-        stop: scene.span.seconds(pair[1]),
+        start: data.span.seconds(pair[0]),
+        stop: data.span.seconds(pair[1]),
     };
     moments
         .windows(2)

@@ -4,7 +4,7 @@ use plotters::prelude::*;
 
 use super::Plot;
 use super::axis::Axis;
-use super::frame::{self, Entry, HEIGHT, Scene};
+use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
@@ -19,13 +19,13 @@ const LEAST_MS: f64 = 1.0;
 type Point = (f64, f64);
 
 /// A line for each node; `None` where no clock was read.
-pub(super) fn plot(scene: &Scene<'_>) -> Option<Plot> {
+pub(super) fn plot(data: &PlotData<'_>) -> Option<Plot> {
     let (name, title) = (
         "clocks",
         "Clock skew of each node, relative to the history's clock",
     );
-    let nodes = &scene.report.history.nodes;
-    let lines: Vec<Vec<Point>> = nodes.iter().map(|node| line(scene, node)).collect();
+    let nodes = &data.report.history.nodes;
+    let lines: Vec<Vec<Point>> = nodes.iter().map(|node| line(data, node)).collect();
     let values = || lines.iter().flatten().map(|(_, ms)| *ms);
     values().next()?;
     let (low, high) = (values().fold(0.0, f64::min), values().fold(0.0, f64::max));
@@ -44,7 +44,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Option<Plot> {
             format!("{}{more}", format::shorten(node, 20)),
         )
     });
-    let svg = frame::draw(scene, HEIGHT, &axis, &legend.collect::<Vec<_>>(), |chart| {
+    let svg = frame::draw(data, HEIGHT, &axis, &legend.collect::<Vec<_>>(), |chart| {
         for (at, points) in lines.iter().enumerate() {
             let style = colour(at).stroke_width(2);
             match dashed(at) {
@@ -54,7 +54,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Option<Plot> {
         }
         Ok(())
     });
-    let widest = widest_ms(scene);
+    let widest = widest_ms(data);
     let caption = format!(
         "Each clock is sampled five times a second from the start of its process. A sample is plotted \
          halfway between request and response, so the error is at most {}.",
@@ -63,8 +63,8 @@ pub(super) fn plot(scene: &Scene<'_>) -> Option<Plot> {
     Some(Plot::drawn(name, title, caption, svg))
 }
 
-fn readings<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (u64, &'a str, i64, i64)> {
-    scene.report.nemesis.iter().filter_map(|event| match event {
+fn readings<'a>(data: &PlotData<'a>) -> impl Iterator<Item = (u64, &'a str, i64, i64)> {
+    data.report.nemesis.iter().filter_map(|event| match event {
         NemesisEvent::Clock {
             time,
             node,
@@ -75,15 +75,15 @@ fn readings<'a>(scene: &Scene<'a>) -> impl Iterator<Item = (u64, &'a str, i64, i
     })
 }
 
-fn widest_ms(scene: &Scene<'_>) -> f64 {
-    let widths = readings(scene).map(|(.., least, most)| most.saturating_sub(least) as f64 / 1e3);
+fn widest_ms(data: &PlotData<'_>) -> f64 {
+    let widths = readings(data).map(|(.., least, most)| most.saturating_sub(least) as f64 / 1e3);
     widths.fold(0.0, f64::max)
 }
 
-fn line(scene: &Scene<'_>, node: &str) -> Vec<Point> {
-    let points: Vec<Point> = readings(scene)
+fn line(data: &PlotData<'_>, node: &str) -> Vec<Point> {
+    let points: Vec<Point> = readings(data)
         .filter(|(_, of, ..)| *of == node)
-        .map(|(time, _, least, most)| (scene.span.seconds(time), (least as f64 + most as f64) / 2e3))
+        .map(|(time, _, least, most)| (data.span.seconds(time), (least as f64 + most as f64) / 2e3))
         .collect();
     let length = points.len().div_ceil(STRETCHES).max(1);
     points.chunks(length).flat_map(extremes).collect()

@@ -9,7 +9,7 @@ use super::axis::Axis;
 use super::mark::{Mark, Shape};
 use super::theme;
 use crate::faults::Band;
-use crate::report::{RunData, Span};
+use crate::report::{RunData, TimeRange};
 
 /// The default width of a plot, in pixels. The page scales it.
 pub(super) const WIDTH: u32 = 960;
@@ -34,9 +34,9 @@ pub(super) type Chart<'a, 'b> = ChartContext<'a, Backend<'b>, Cartesian2d<Axis, 
 pub(super) type DrawResult = Result<(), Box<dyn std::error::Error>>;
 
 /// The input data of a run's plots.
-pub(super) struct Scene<'a> {
+pub(super) struct PlotData<'a> {
     pub(super) report: &'a RunData<'a>,
-    pub(super) span: Span,
+    pub(super) span: TimeRange,
     pub(super) bands: &'a [Band],
 }
 
@@ -94,22 +94,22 @@ pub(super) fn draw_on(
 
 /// Draws the frame of a run's plot, and into it whatever `series` draws.
 pub(super) fn draw(
-    scene: &Scene<'_>,
+    data: &PlotData<'_>,
     height: u32,
     axis: &Axis,
     legend: &[Entry],
     series: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
 ) -> String {
-    let time = Axis::time(scene.span.length_seconds());
+    let time = Axis::time(data.span.length_seconds());
     let sheet = Sheet {
         right: RIGHT,
         ..Sheet::new(height, time, axis.clone())
     };
     let mut legend: Vec<Entry> = legend.to_vec();
-    if !scene.bands.is_empty() {
+    if !data.bands.is_empty() {
         legend.push(Entry::new(Shape::Area, theme::FAULT, "fault active"));
     }
-    let bands = |chart: &mut Chart<'_, '_>| draw_bands(chart, scene, axis);
+    let bands = |chart: &mut Chart<'_, '_>| draw_bands(chart, data, axis);
     svg(|svg| try_draw(svg, &sheet, &legend, Box::new(bands), Box::new(series)))
 }
 
@@ -165,14 +165,14 @@ fn try_draw(
 }
 
 /// Shades the intervals in which faults were active, and labels each with its kind if there is room.
-fn draw_bands(chart: &mut Chart<'_, '_>, scene: &Scene<'_>, axis: &Axis) -> DrawResult {
-    let seconds = scene.span.length_seconds();
+fn draw_bands(chart: &mut Chart<'_, '_>, data: &PlotData<'_>, axis: &Axis) -> DrawResult {
+    let seconds = data.span.length_seconds();
     let mut named_up_to = 0.0;
-    for band in scene.bands {
-        let start = scene.span.seconds(band.start_ns).clamp(0.0, seconds);
+    for band in data.bands {
+        let start = data.span.seconds(band.start_ns).clamp(0.0, seconds);
         let stop = band
             .stop_ns
-            .map_or(seconds, |at| scene.span.seconds(at))
+            .map_or(seconds, |at| data.span.seconds(at))
             .clamp(start, seconds);
         // A fault too short to see is widened to the width of a line.
         let stop = stop.max((start + seconds / 800.0).min(seconds));

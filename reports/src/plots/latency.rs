@@ -7,7 +7,7 @@ use splitbrain_checker::stats::quantile;
 use super::Plot;
 use super::axis::{Axis, decade};
 use super::bins::{Windows, latency_ms, moment_ns};
-use super::frame::{self, Entry, HEIGHT, Scene};
+use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::{Mark, Shape};
 use super::theme;
 use super::thin::{MAX_ORDINARY, Point, thin};
@@ -18,8 +18,8 @@ use crate::timeline::refused;
 const OUTLIER_ONE_IN: usize = 200;
 
 /// The latency of each op by the time of its invocation.
-pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
-    let all = points(scene);
+pub(super) fn scatter(data: &PlotData<'_>) -> Plot {
+    let all = points(data);
     let (name, title) = ("latency-raw", "Latency of each op");
     if all.is_empty() {
         return Plot::empty(name, title, "No op has a recorded completion.");
@@ -27,7 +27,7 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
     let low = all.iter().map(|point| point.y).fold(f64::INFINITY, f64::min);
     let high = all.iter().map(|point| point.y).fold(f64::NEG_INFINITY, f64::max);
     let axis = Axis::milliseconds(10f64.powf(low), 10f64.powf(high));
-    let shown = thin(&all, (scene.span.length_seconds(), axis.high - axis.low));
+    let shown = thin(&all, (data.span.length_seconds(), axis.high - axis.low));
     let legend = [
         Entry::new(Shape::Dot, theme::OK, "ok read"),
         Entry::new(Shape::Square, theme::OK, "ok write"),
@@ -36,7 +36,7 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
         Entry::new(Shape::HollowSquare, theme::FAIL, "fail write or cas"),
         Entry::new(Shape::Cross, theme::INFO, "info, until abandoned"),
     ];
-    let svg = frame::draw(scene, HEIGHT + 60, &axis, &legend, |chart| {
+    let svg = frame::draw(data, HEIGHT + 60, &axis, &legend, |chart| {
         chart.draw_series(shown.iter().map(|point| {
             let (shape, colour) = marker_style(point.class);
             let size = if shape == Shape::Dot { 1 } else { 2 };
@@ -49,11 +49,11 @@ pub(super) fn scatter(scene: &Scene<'_>) -> Plot {
         }))?;
         Ok(())
     });
-    let thinned = if scene.report.is_sampled() {
+    let thinned = if data.report.is_sampled() {
         format!(
             " The plot shows a sample: {} of {} ops.",
             format::count(shown.len() as u64),
-            format::count(scene.report.ops() as u64)
+            format::count(data.report.ops() as u64)
         )
     } else if shown.len() < all.len() {
         format!(
@@ -84,8 +84,8 @@ fn marker_style((outcome, action): Class) -> (Shape, RGBColor) {
     }
 }
 
-fn points(scene: &Scene<'_>) -> Vec<Point<Class>> {
-    let ops = &scene.report.history.ops;
+fn points(data: &PlotData<'_>) -> Vec<Point<Class>> {
+    let ops = &data.report.history.ops;
     let mut slowest: Vec<f64> = ops
         .iter()
         .filter(|op| op.outcome == Outcome::Ok)
@@ -101,7 +101,7 @@ fn points(scene: &Scene<'_>) -> Vec<Point<Class>> {
             Action::Cas { .. } => 2,
         };
         Some(Point {
-            x: scene.span.seconds(op.invoked_ns),
+            x: data.span.seconds(op.invoked_ns),
             y: decade(ms),
             class: (op.outcome, action),
             keep: op.outcome == Outcome::Info || refused(op) || ms > outlier,
@@ -111,11 +111,11 @@ fn points(scene: &Scene<'_>) -> Vec<Point<Class>> {
 }
 
 /// Quantiles of the latency of ok ops, a window at a time.
-pub(super) fn quantiles(scene: &Scene<'_>) -> Plot {
+pub(super) fn quantiles(data: &PlotData<'_>) -> Plot {
     let (name, title) = ("latency-quantiles", "Latency quantiles of ok ops");
-    let windows = Windows::new(scene.span);
+    let windows = Windows::new(data.span);
     let mut by_window: Vec<Vec<f64>> = vec![Vec::new(); windows.count];
-    for op in scene
+    for op in data
         .report
         .history
         .ops
@@ -150,7 +150,7 @@ pub(super) fn quantiles(scene: &Scene<'_>) -> Plot {
         (0.5, "p50", theme::OK, 2),
     ];
     let legend = lines.map(|(_, text, colour, _)| Entry::new(Shape::Line, colour, text));
-    let svg = frame::draw(scene, HEIGHT, &axis, &legend, |chart| {
+    let svg = frame::draw(data, HEIGHT, &axis, &legend, |chart| {
         for (q, _, colour, width) in lines {
             for path in quantile_segments(windows, &by_window, q) {
                 chart.draw_series([PathElement::new(path, colour.stroke_width(width))])?;

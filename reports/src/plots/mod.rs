@@ -63,19 +63,19 @@ impl Plot {
 #[must_use]
 pub fn plot_run(report: &RunData<'_>) -> Vec<Plot> {
     let bands = report.bands();
-    let scene = frame::Scene {
+    let data = frame::PlotData {
         report,
         span: report.span(),
         bands: &bands,
     };
     let mut plots = vec![
-        latency::scatter(&scene),
-        latency::quantiles(&scene),
-        rate::plot(&scene),
-        availability::plot(&scene),
-        staleness::milliseconds(&scene),
-        staleness::versions(&scene),
+        latency::scatter(&data),
+        latency::quantiles(&data),
+        rate::plot(&data),
+        availability::plot(&data),
+        staleness::milliseconds(&data),
+        staleness::versions(&data),
     ];
-    plots.extend(clocks::plot(&scene));
+    plots.extend(clocks::plot(&data));
     plots
 }

@@ -6,7 +6,7 @@ use splitbrain_checker::history::{Action, Op, Outcome};
 use super::Plot;
 use super::axis::Axis;
 use super::bins::{Outage, Windows, moment_ns, outages};
-use super::frame::{self, Entry, HEIGHT, Scene};
+use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
@@ -31,16 +31,16 @@ fn series_of(op: &Op) -> usize {
 }
 
 /// Ops per second by outcome and action.
-pub(super) fn plot(scene: &Scene<'_>) -> Plot {
+pub(super) fn plot(data: &PlotData<'_>) -> Plot {
     let (name, title) = ("rate", "Rate");
-    let ops = &scene.report.history.ops;
+    let ops = &data.report.history.ops;
     if ops.is_empty() {
         return Plot::empty(name, title, "No ops.");
     }
-    let windows = Windows::new(scene.span);
+    let windows = Windows::new(data.span);
     let mut counts = vec![vec![0u32; windows.count]; SERIES.len()];
     for (at, op) in ops.iter().enumerate() {
-        counts[series_of(op)][windows.of(moment_ns(op))] += scene.report.weight(at);
+        counts[series_of(op)][windows.of(moment_ns(op))] += data.report.weight(at);
     }
     let rate = |series: &[u32], window: usize| {
         let (start, end) = windows.bounds(window);
@@ -52,7 +52,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         .flat_map(|series| (0..windows.count).map(move |at| rate(series, at)))
         .fold(1.0, f64::max);
     let axis = Axis::linear(highest, "/s");
-    let (gaps, precision) = (outages(scene, ops.iter()), scene.report.precision());
+    let (gaps, precision) = (outages(data, ops.iter()), data.report.precision());
     let mut legend: Vec<Entry> = SERIES
         .iter()
         .map(|(text, colour, _)| Entry::new(Shape::Line, *colour, *text))
@@ -62,7 +62,7 @@ pub(super) fn plot(scene: &Scene<'_>) -> Plot {
         theme::ALARM,
         format!("no ok op at all ({precision})"),
     ));
-    let svg = frame::draw(scene, HEIGHT, &axis, &legend, |chart| {
+    let svg = frame::draw(data, HEIGHT, &axis, &legend, |chart| {
         for (series, (_, colour, width)) in counts.iter().zip(SERIES).rev() {
             if series.iter().all(|&n| n == 0) {
                 continue;

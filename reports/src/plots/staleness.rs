@@ -2,7 +2,7 @@
 
 use super::Plot;
 use super::axis::{Axis, decade};
-use super::frame::{self, Entry, HEIGHT, Scene};
+use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::{Mark, Shape};
 use super::theme;
 use super::thin::{Point, thin};
@@ -19,10 +19,10 @@ const SHAPES: [Shape; 6] = [
 ];
 
 /// How long a newer version had been visible, for each stale read.
-pub(super) fn milliseconds(scene: &Scene<'_>) -> Plot {
+pub(super) fn milliseconds(data: &PlotData<'_>) -> Plot {
     let axis = |high: f64| Axis::milliseconds(high.clamp(1e-3, 1.0), high);
     draw(
-        scene,
+        data,
         "staleness-ms",
         "Staleness of reads, in time",
         |read| decade(read.ms_behind),
@@ -31,10 +31,10 @@ pub(super) fn milliseconds(scene: &Scene<'_>) -> Plot {
 }
 
 /// How many newer versions had been visible, for each stale read.
-pub(super) fn versions(scene: &Scene<'_>) -> Plot {
+pub(super) fn versions(data: &PlotData<'_>) -> Plot {
     let value = |read: &ReadStaleness| read.versions_behind as f64;
     draw(
-        scene,
+        data,
         "staleness-versions",
         "Staleness of reads, in versions of the key",
         value,
@@ -43,13 +43,13 @@ pub(super) fn versions(scene: &Scene<'_>) -> Plot {
 }
 
 fn draw(
-    scene: &Scene<'_>,
+    data: &PlotData<'_>,
     name: &'static str,
     title: &'static str,
     value: impl Fn(&ReadStaleness) -> f64,
     axis: impl Fn(f64) -> Axis,
 ) -> Plot {
-    let points = points(scene, value);
+    let points = points(data, value);
     if points.is_empty() {
         return Plot::empty(name, title, "No read was provably stale.");
     }
@@ -59,7 +59,7 @@ fn draw(
             .map(|point| point.y)
             .fold(f64::NEG_INFINITY, f64::max),
     );
-    let modes = &scene.report.history.read_modes;
+    let modes = &data.report.history.read_modes;
     let present: Vec<usize> = (0..=modes.len())
         .filter(|&mode| points.iter().any(|point| point.class == mode))
         .collect();
@@ -79,8 +79,8 @@ fn draw(
             )
         })
         .collect();
-    let shown = thin(&points, (scene.span.length_seconds(), axis.high - axis.low));
-    let svg = frame::draw(scene, HEIGHT, &axis, &legend, |chart| {
+    let shown = thin(&points, (data.span.length_seconds(), axis.high - axis.low));
+    let svg = frame::draw(data, HEIGHT, &axis, &legend, |chart| {
         chart.draw_series(shown.iter().map(|point| {
             let at = present.iter().position(|&mode| mode == point.class).unwrap_or(0);
             let y = point.y.max(axis.low);
@@ -99,8 +99,8 @@ fn draw(
     } else {
         ""
     };
-    let claims = || scene.report.results.claims.iter().map(|claim| &claim.staleness);
-    let (stale, sampled) = match scene.report.is_sampled() {
+    let claims = || data.report.results.claims.iter().map(|claim| &claim.staleness);
+    let (stale, sampled) = match data.report.is_sampled() {
         true => (
             claims().map(|it| it.stale_reads).sum(),
             format!(
@@ -119,14 +119,14 @@ fn draw(
 }
 
 /// The stale reads; the class is the index of the read mode, or one past the last where an op names none.
-fn points(scene: &Scene<'_>, value: impl Fn(&ReadStaleness) -> f64) -> Vec<Point<usize>> {
-    let history = scene.report.history;
+fn points(data: &PlotData<'_>, value: impl Fn(&ReadStaleness) -> f64) -> Vec<Point<usize>> {
+    let history = data.report.history;
     let point = |read: &ReadStaleness| {
         let op = history.ops.get(read.op_index.0 as usize)?;
         let class = op
             .read_mode
             .map_or(history.read_modes.len(), |mode| usize::from(mode.0));
-        let (x, y) = (scene.span.seconds(op.invoked_ns), value(read));
+        let (x, y) = (data.span.seconds(op.invoked_ns), value(read));
         y.is_finite().then_some(Point {
             x,
             y,
@@ -134,8 +134,7 @@ fn points(scene: &Scene<'_>, value: impl Fn(&ReadStaleness) -> f64) -> Vec<Point
             keep: true,
         })
     };
-    scene
-        .report
+    data.report
         .staleness
         .iter()
         .filter(|read| read.is_stale())

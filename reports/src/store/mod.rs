@@ -77,20 +77,20 @@ pub struct Below {
 
 /// A directory in the store.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Folder {
+pub struct Directory {
     /// Its path, relative to the store.
     pub path: String,
     /// The breadcrumbs: the name and URL of each directory from the root to this one.
     pub ways: Vec<(String, String)>,
     /// Its entries.
-    pub entries: Vec<FolderEntry>,
+    pub entries: Vec<DirectoryEntry>,
     /// Whether the listing may be truncated.
     pub is_cut: bool,
 }
 
 /// A directory entry.
 #[derive(Clone, Debug, PartialEq)]
-pub struct FolderEntry {
+pub struct DirectoryEntry {
     /// Its name.
     pub name: String,
     /// Its URL.
@@ -136,8 +136,8 @@ fn summary(list: &List) -> String {
 
 /// Renders a directory listing.
 #[must_use]
-pub fn folder_page(folder: &Folder) -> String {
-    let page = FolderTemplate {
+pub fn directory_page(folder: &Directory) -> String {
+    let page = DirectoryTemplate {
         policy: list_policy(),
         styles: &assets::STORE_STYLES,
         scripts: &[],
@@ -214,11 +214,11 @@ impl ListTemplate<'_> {
 
 #[derive(Template)]
 #[template(path = "store_folder.html")]
-struct FolderTemplate<'a> {
+struct DirectoryTemplate<'a> {
     policy: String,
     styles: &'static [&'static str],
     scripts: &'static [&'static str],
-    folder: &'a Folder,
+    folder: &'a Directory,
 }
 
 #[derive(Template)]
@@ -257,7 +257,7 @@ impl<'a> Row<'a> {
     }
 }
 
-impl FolderEntry {
+impl DirectoryEntry {
     /// Its size, formatted for display.
     fn size(&self) -> String {
         match self.length {

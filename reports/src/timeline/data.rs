@@ -10,7 +10,7 @@ use super::lanes::Lanes;
 use super::selection::Selection;
 use crate::faults::{self, RoleSpan};
 use crate::format::shorten;
-use crate::report::{ReadStaleness, RunData, Span};
+use crate::report::{ReadStaleness, RunData, TimeRange};
 use crate::results::RunResults;
 
 /// The approximate character budget for the texts of all ops, and the limits for a single op.
@@ -163,7 +163,7 @@ fn stale_row(read: &ReadStaleness, row_of: impl Fn(u64) -> Option<usize>) -> Opt
 fn columns(
     report: &RunData<'_>,
     selection: &Selection,
-    span: Span,
+    span: TimeRange,
     keys: &[u64],
     lanes: &Lanes,
 ) -> BTreeMap<&'static str, PackedColumn> {
@@ -251,7 +251,7 @@ impl Columns {
     }
 }
 
-fn fault_bands(report: &RunData<'_>, span: Span) -> Vec<FaultBand> {
+fn fault_bands(report: &RunData<'_>, span: TimeRange) -> Vec<FaultBand> {
     let band = |band: faults::Band| FaultBand {
         id: band.id,
         start: span.micros(band.start_ns),
@@ -269,7 +269,7 @@ fn groups(
     nodes: Vec<String>,
     roles: Vec<(String, Vec<RoleSpan>)>,
     lanes: &Lanes,
-    span: Span,
+    span: TimeRange,
 ) -> Vec<Group> {
     let packed = |role: RoleSpan| {
         (

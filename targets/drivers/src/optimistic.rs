@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 
 use splitbrain_consensus::Version;
-use splitbrain_service::forms::Asked;
+use splitbrain_service::forms::TranslatedRequest;
 use splitbrain_service::objects::{Content, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
@@ -56,7 +56,7 @@ pub(crate) trait Store {
 /// Executes a request. A read-only one is served from the first snapshot.
 pub(crate) async fn serve(
     store: &mut impl Store,
-    Asked { steps, form }: &Asked,
+    TranslatedRequest { steps, form }: &TranslatedRequest,
     deadline: Instant,
 ) -> Result<ReplyBody, RequestError> {
     let Some(touched) = touched(steps) else {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde_json::Value;
 use splitbrain_consensus::{NodeId, Version};
-use splitbrain_service::forms::{self, Asked, Form, Unservable};
+use splitbrain_service::forms::{self, Form, TranslatedRequest, Unservable};
 use splitbrain_service::objects::Step;
 use splitbrain_service::wire::{
     ErrorCode, LineBuffer, LineTooLong, Rejected, Reply, ReplyBody, Request, RequestBody, Served,
@@ -310,7 +310,7 @@ fn shell_request(
         RequestBody::ChangeMembers { members } => ClientRequest::ChangeMembers(members),
         RequestBody::TransferLeadership { target } => ClientRequest::TransferLeadership(target),
         RequestBody::Other { body, .. } => {
-            let Asked { steps, form } = forms::asked(&body)?;
+            let TranslatedRequest { steps, form } = forms::asked(&body)?;
             let mode = mode(body.get("read_mode").and_then(Value::as_str))?;
             // Read-only steps are served in the read mode.
             let request = match steps.iter().all(Step::is_read) {

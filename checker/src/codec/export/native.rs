@@ -5,7 +5,7 @@ use std::io::Write;
 use rustc_hash::FxHashMap;
 
 use super::{ExportError, events};
-use crate::history::{Answer, Event, EventKind, Header, NativeWriter, Op, Outcome, ProcessId};
+use crate::history::{CompletionDetails, Event, EventKind, Header, NativeWriter, Op, Outcome, ProcessId};
 use crate::sort::SortByInts;
 
 /// Writes ops under `header`.
@@ -50,7 +50,7 @@ fn processes(ops: &[Op]) -> Vec<ProcessId> {
 
 fn native_event(op: &Op, is_completion: bool) -> Event {
     let kind = if is_completion {
-        let answer = Answer {
+        let answer = CompletionDetails {
             observed: op.observed,
             version: op.version,
             served_by: op.served_by,

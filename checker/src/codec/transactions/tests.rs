@@ -17,7 +17,7 @@ const PLAIN: &str = "{:index 0, :time 3, :type :invoke, :process 0, :f :txn, :va
 {:type :invoke, :f :txn, :value [[:r 2 nil]], :time 15, :process 1, :index 9}
 ";
 
-/// The calls of a history, without what is told of their events alone.
+/// The calls of a history, without the details that only their events have.
 fn calls(text: &str) -> Option<Calls> {
     let read = read_bytes(text.as_bytes(), Format::JepsenEdn, "test").ok()?;
     let (Content::Calls(mut calls), true) = (read.content, read.warnings.is_empty()) else {

@@ -101,11 +101,11 @@ impl Generator {
         Value(self.number() as i64)
     }
 
-    fn response(&mut self) -> Answer {
+    fn response(&mut self) -> CompletionDetails {
         let (value, version, term) = (self.value(), self.number(), self.number());
         let (is_nil, node, error) = (self.maybe(()).is_some(), self.node(), self.number() as u16);
         let observed = if is_nil { None } else { Some(value) };
-        Answer {
+        CompletionDetails {
             observed: self.maybe(observed),
             version: self.maybe(Version(version)),
             served_by: self.maybe(node),
@@ -264,7 +264,7 @@ fn coherent(generator: &mut Generator) -> Vec<u8> {
                 node: generator.maybe(NodeName(2)),
             }
         } else {
-            EventKind::Ok(Answer {
+            EventKind::Ok(CompletionDetails {
                 observed: None,
                 ..generator.response()
             })

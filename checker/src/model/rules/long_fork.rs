@@ -207,5 +207,5 @@ fn around(graph: &DiGraph<(), ()>, scc: &[NodeIndex], start: NodeIndex) -> Vec<N
             }
         }
     }
-    unreachable!("every node of a knot leads back to itself")
+    unreachable!("every node of an SCC is on a cycle")
 }

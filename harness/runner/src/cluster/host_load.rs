@@ -19,7 +19,7 @@ const WAITING_PERCENT_MAX: u128 = 10;
 const SYNC_MAX: Duration = Duration::from_millis(100);
 
 /// Measures the load on the host from its creation on.
-pub(crate) struct Strain {
+pub(crate) struct HostLoad {
     began: Instant,
     /// How long the threads of each node's process had waited for a CPU at `began`.
     waited: BTreeMap<u32, Duration>,
@@ -27,7 +27,7 @@ pub(crate) struct Strain {
     slowest_sync: Duration,
 }
 
-impl Strain {
+impl HostLoad {
     /// Starts measuring the processes of `nodes`, and the disk that holds `directory`.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Measures for how much of an interval the host was overloaded. Failed requests in such a time are not the system's fault.
 //!
-//! `host_load::Strain` is stricter, because a single slow sync can restart an election and so prevent convergence. Short delays
+//! `host_load::HostLoad` is stricter, because a single slow sync can restart an election and so prevent convergence. Short delays
 //! cannot explain why every request fails for the whole recovery time.
 
 use std::collections::BTreeMap;

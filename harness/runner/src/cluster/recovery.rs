@@ -10,7 +10,7 @@ use splitbrain_drivers::StatusError;
 use splitbrain_systems::System;
 use tokio::task::spawn_blocking;
 
-use super::host_load::Strain;
+use super::host_load::HostLoad;
 use super::nodes::Cluster;
 use super::view::{View, ask};
 use crate::config::profile::Profile;
@@ -138,7 +138,7 @@ pub(crate) async fn recover(
     if !is_certain() || !cluster.kind.is_sandboxed {
         return undecided(None);
     }
-    let mut strain = match Strain::begin(cluster.processes(), cluster.directory()) {
+    let mut strain = match HostLoad::begin(cluster.processes(), cluster.directory()) {
         Ok(strain) => strain,
         Err(error) => return undecided(Some(unwatched(&error))),
     };

@@ -1,7 +1,9 @@
 //! The events of a history, for every workload.
 
 use serde_json::Value;
-use splitbrain_checker::history::{self, Answer, EventKind, NodeName, Outcome, ProcessId, ReadModeId};
+use splitbrain_checker::history::{
+    self, CompletionDetails, EventKind, NodeName, Outcome, ProcessId, ReadModeId,
+};
 
 use crate::workload::ops::Op;
 
@@ -11,7 +13,7 @@ pub struct Response {
     /// Its outcome.
     pub outcome: Outcome,
     /// The error code, and for a register operation what the node reported.
-    pub answer: Answer,
+    pub answer: CompletionDetails,
     /// For other operations, the value that it completes with, or the error message.
     pub value: Result<Value, String>,
 }

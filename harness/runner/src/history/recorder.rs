@@ -232,7 +232,7 @@ impl Flusher {
 #[cfg(test)]
 mod tests {
     use splitbrain_checker::history::{
-        Action, Answer, Key, NodeName, ProcessId, Value, Version, read_native_file,
+        Action, CompletionDetails, Key, NodeName, ProcessId, Value, Version, read_native_file,
     };
     use tempfile::NamedTempFile;
 
@@ -259,9 +259,9 @@ mod tests {
     fn record(pen: &Pen, process: u64, action: Action, outcome: Option<Outcome>) -> io::Result<u64> {
         let response = outcome.map(|outcome| Response {
             outcome,
-            answer: Answer {
+            answer: CompletionDetails {
                 version: (outcome == Outcome::Ok).then_some(Version(4)),
-                ..Answer::default()
+                ..CompletionDetails::default()
             },
             value: Ok(().into()),
         });

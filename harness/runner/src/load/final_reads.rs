@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splitbrain_checker::history::{Action, Answer, Key, Outcome};
+use splitbrain_checker::history::{Action, CompletionDetails, Key, Outcome};
 use splitbrain_service::wire::ErrorCode;
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
@@ -37,7 +37,7 @@ struct Attempt {
     node: usize,
     key: Key,
     outcome: Outcome,
-    answer: Answer,
+    answer: CompletionDetails,
 }
 
 /// When the final reads end.
@@ -231,9 +231,9 @@ mod tests {
             node,
             key: Key(key),
             outcome: error.map_or(Outcome::Ok, |_| Outcome::Fail),
-            answer: Answer {
+            answer: CompletionDetails {
                 error: error.map(|code| code.0),
-                ..Answer::default()
+                ..CompletionDetails::default()
             },
         };
         missing(

@@ -1,7 +1,7 @@
 //! Interprets the completion of a call as the response to an operation. Real and simulated clients share this.
 
 use serde_json::Value as Json;
-use splitbrain_checker::history::{Action, Answer, NodeName, Outcome, Value, Version};
+use splitbrain_checker::history::{Action, CompletionDetails, NodeName, Outcome, Value, Version};
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Completion;
 use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody};
@@ -76,7 +76,7 @@ pub fn perform(generator: &mut dyn OpGenerator, thread: Thread, op: &Op) -> Resp
     let value = generator.act(thread, op);
     Response {
         outcome: if value.is_ok() { Outcome::Ok } else { Outcome::Fail },
-        answer: Answer::default(),
+        answer: CompletionDetails::default(),
         value,
     }
 }
@@ -90,10 +90,10 @@ fn outcome(outcome: wire::Outcome) -> Outcome {
 }
 
 /// What a completion says of its op, in the history's words.
-fn answer(action: Action, completion: &Completion, nodes: usize) -> Answer {
-    let mut answer = Answer {
+fn answer(action: Action, completion: &Completion, nodes: usize) -> CompletionDetails {
+    let mut answer = CompletionDetails {
         error: completion.error.map(|code| code.0),
-        ..Answer::default()
+        ..CompletionDetails::default()
     };
     let Some(reply) = &completion.reply else {
         return answer;

@@ -303,7 +303,7 @@ impl fmt::Display for Broken {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Action, Answer, Key, Outcome, ProcessId, Value};
+    use splitbrain_checker::history::{Action, CompletionDetails, Key, Outcome, ProcessId, Value};
 
     use super::*;
     use crate::check::invariants::NUMBERING;
@@ -363,9 +363,9 @@ mod tests {
             response: None,
         };
         let read = |mode, seen| {
-            let answer = Answer {
+            let answer = CompletionDetails {
                 observed: Some(seen),
-                ..Answer::default()
+                ..CompletionDetails::default()
             };
             let response = Response {
                 outcome: Outcome::Ok,

@@ -10,7 +10,7 @@ use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::check::{JudgeOptions, judge_calls};
 use splitbrain_runner::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
 use splitbrain_runner::history::{Buffer, Event, Response};
-use splitbrain_service::forms::{Asked, asked};
+use splitbrain_service::forms::{TranslatedRequest, asked};
 use splitbrain_service::objects::Refused;
 use splitbrain_service::{Command, Registers, Response as ServiceResponse};
 use splitbrain_workloads::ops::Ops;
@@ -18,7 +18,7 @@ use splitbrain_workloads::{Thread, WORKLOADS, Workload};
 
 /// The answer of a perfect service, which refuses a lock that is held.
 fn serve(state: &mut Registers, version: u64, request: &Map<String, Value>) -> Option<Map<String, Value>> {
-    let Asked { steps, form } = asked(request).unwrap();
+    let TranslatedRequest { steps, form } = asked(request).unwrap();
     match state.execute(Version(version), Command::Steps(steps)) {
         ServiceResponse::Steps(brought) => Some(form.answer(brought)),
         ServiceResponse::Refused(Refused::Held(_)) => None,

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 
 use hyper::{Response, StatusCode};
-use splitbrain_reports::store::{self, Folder, FolderEntry, Other};
+use splitbrain_reports::store::{self, Directory, DirectoryEntry, Other};
 
 use super::files::{self, Entry as FileEntry, Found, Store};
 use super::index::Index;
@@ -82,7 +82,7 @@ fn directory_page(names: &[Vec<u8>], entries: &[FileEntry]) -> String {
     let entry = |entry: &FileEntry| {
         let mut path = names.to_vec();
         path.push(entry.name.clone());
-        FolderEntry {
+        DirectoryEntry {
             name: String::from_utf8_lossy(&entry.name).into_owned(),
             href: href(&path, !entry.is_file),
             length: entry.is_file.then_some(entry.length),
@@ -95,7 +95,7 @@ fn directory_page(names: &[Vec<u8>], entries: &[FileEntry]) -> String {
         };
         (name, href(&names[..depth], true))
     });
-    store::folder_page(&Folder {
+    store::directory_page(&Directory {
         path: display_path(names),
         ways: breadcrumbs.collect(),
         entries: entries.iter().map(entry).collect(),

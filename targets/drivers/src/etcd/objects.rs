@@ -92,7 +92,7 @@ impl EtcdConn {
 
     async fn transact(
         &mut self,
-        asked: &forms::Asked,
+        asked: &forms::TranslatedRequest,
         is_serializable: bool,
     ) -> Result<ReplyBody, RequestError> {
         let deadline = self.deadline;

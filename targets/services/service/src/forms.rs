@@ -24,7 +24,7 @@ use crate::wire::ErrorCode;
 
 /// A request as steps, and the format of its response.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Asked {
+pub struct TranslatedRequest {
     /// The steps to execute. Empty if the response does not depend on any object.
     pub steps: Vec<Step>,
     /// The format of the response.
@@ -57,7 +57,7 @@ pub type Unservable = (ErrorCode, String);
 ///
 /// # Errors
 /// If no workload has such requests (10), or a field is missing or of a wrong kind (12).
-pub fn asked(body: &Map<String, Value>) -> Result<Asked, Unservable> {
+pub fn asked(body: &Map<String, Value>) -> Result<TranslatedRequest, Unservable> {
     let kind = body.get("type").and_then(Value::as_str).unwrap_or_default();
     let workload = body.get("workload").and_then(Value::as_str).unwrap_or_default();
     let one = |kind, step: fn(Object, i64) -> Step, value| step(only(kind), value);
@@ -155,7 +155,7 @@ pub fn asked(body: &Map<String, Value>) -> Result<Asked, Unservable> {
             return Err((ErrorCode::NOT_SUPPORTED, text));
         }
     };
-    Ok(Asked { steps, form })
+    Ok(TranslatedRequest { steps, form })
 }
 
 fn lock(body: &Map<String, Value>) -> Result<Object, Unservable> {
@@ -212,7 +212,7 @@ fn key(value: &Value) -> Result<String, Unservable> {
     }
 }
 
-fn transaction(body: &Map<String, Value>) -> Result<Asked, Unservable> {
+fn transaction(body: &Map<String, Value>) -> Result<TranslatedRequest, Unservable> {
     let wrong = |what: &Value| malformed(format!("{what} is not a transaction or a step of one"));
     let asked = field(body, "txn")?;
     let asked = asked.as_array().ok_or_else(|| wrong(asked))?;
@@ -231,13 +231,13 @@ fn transaction(body: &Map<String, Value>) -> Result<Asked, Unservable> {
             _ => Err(wrong(step)),
         }
     };
-    Ok(Asked {
+    Ok(TranslatedRequest {
         steps: asked.iter().map(step).collect::<Result<_, _>>()?,
         form: Form::Txn(asked.clone()),
     })
 }
 
-fn poll(body: &Map<String, Value>) -> Result<Asked, Unservable> {
+fn poll(body: &Map<String, Value>) -> Result<TranslatedRequest, Unservable> {
     let offsets = field(body, "offsets")?;
     let wrong = || malformed(format!("{offsets} are not valid offsets"));
     let offsets = offsets.as_object().ok_or_else(wrong)?;
@@ -249,13 +249,13 @@ fn poll(body: &Map<String, Value>) -> Result<Asked, Unservable> {
         let (kind, key) = (Kind::Log, key.clone());
         Step::ReadFrom(Object { kind, key }, *from)
     };
-    Ok(Asked {
+    Ok(TranslatedRequest {
         steps: logs.iter().map(read).collect(),
         form: Form::Messages(logs),
     })
 }
 
-fn accounts(body: &Map<String, Value>) -> Result<Asked, Unservable> {
+fn accounts(body: &Map<String, Value>) -> Result<TranslatedRequest, Unservable> {
     let named = field(body, "accounts")?;
     let named = named
         .as_array()
@@ -265,7 +265,7 @@ fn accounts(body: &Map<String, Value>) -> Result<Asked, Unservable> {
         let (kind, key) = (Kind::Account, key.clone());
         Step::Read(Object { kind, key })
     };
-    Ok(Asked {
+    Ok(TranslatedRequest {
         steps: named.iter().map(read).collect(),
         form: Form::Accounts(named),
     })
@@ -341,7 +341,7 @@ mod tests {
     fn responses(requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::new();
         let responses = (1..).map(Version).zip(requests).map(|(version, request)| {
-            let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
+            let TranslatedRequest { steps, form } = asked(request.as_object().unwrap()).unwrap();
             let answer = match steps.iter().all(Step::is_read) {
                 true => state.answer(Query::Steps(steps)),
                 false => state.execute(version, Command::Steps(steps)),

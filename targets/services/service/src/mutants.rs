@@ -264,7 +264,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::forms::{Asked, asked};
+    use crate::forms::{TranslatedRequest, asked};
     use crate::{Command, Query, Registers, Response};
 
     #[test]
@@ -280,7 +280,7 @@ mod tests {
     fn responses(mutant: Option<Mutant>, requests: &[Value]) -> Vec<Value> {
         let mut state = Registers::with(mutant);
         let responses = (1..).map(Version).zip(requests).map(|(version, request)| {
-            let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
+            let TranslatedRequest { steps, form } = asked(request.as_object().unwrap()).unwrap();
             let answer = match steps.iter().all(Step::is_read) {
                 true => state.answer(Query::Steps(steps)),
                 false => state.execute(version, Command::Steps(steps)),

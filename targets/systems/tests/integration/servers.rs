@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use splitbrain_consensus::{NodeId, Role, Version};
 use splitbrain_drivers::{Call, Completion, Connection, DRIVERS, Driver};
 use splitbrain_node::{NodeArgs, run_named};
-use splitbrain_service::forms::{Asked, asked};
+use splitbrain_service::forms::{TranslatedRequest, asked};
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody};
 use splitbrain_service::{Command, Registers, Response};
 use splitbrain_systems::{NodeAddrs, NodeSpec, System, systems};
@@ -219,7 +219,7 @@ async fn answers_as_the_bundled_systems_do(node: &Node) {
     let mut clients = [node.connect().await, node.connect().await];
     let mut state = Registers::new();
     for (at, request) in requests().into_iter().enumerate() {
-        let Asked { steps, form } = asked(request.as_object().unwrap()).unwrap();
+        let TranslatedRequest { steps, form } = asked(request.as_object().unwrap()).unwrap();
         let Response::Steps(brought) = state.execute(Version(at as u64 + 1), Command::Steps(steps)) else {
             panic!("{request} is refused");
         };

@@ -2,8 +2,8 @@ use std::fs::File;
 use std::path::Path;
 
 use splitbrain_checker::history::{
-    Action, Answer, Event, EventKind, History, Key, NativeWriter, NodeName, ProcessId, ReadModeId, Value,
-    Version,
+    Action, CompletionDetails, Event, EventKind, History, Key, NativeWriter, NodeName, ProcessId, ReadModeId,
+    Value, Version,
 };
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -68,7 +68,7 @@ fn write(test: &Test, path: &Path, flaw: Flaw) {
                     .map_or(0, |at| at + 1),
             ),
         };
-        let answer = Answer {
+        let answer = CompletionDetails {
             observed: (process > 0).then(|| (version > 0).then_some(Value(version as i64))),
             version: Some(Version(version as u64 - u64::from(has(Flaw::SharedVersion, 0)))),
             served_by: Some(NodeName(u16::from(process == 2))),

@@ -1,5 +1,5 @@
 use serde_json::{Value, json};
-use splitbrain_checker::history::{Answer, Outcome, ProcessId};
+use splitbrain_checker::history::{CompletionDetails, Outcome, ProcessId};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::{Streamed, WINDOW_OPS};
@@ -222,7 +222,7 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
                     op,
                     Some(Response {
                         outcome,
-                        answer: Answer::default(),
+                        answer: CompletionDetails::default(),
                         value,
                     }),
                 ))

@@ -381,7 +381,7 @@ pub fn decode_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
 /// If the line is not JSON, or not a reply.
 pub fn decode_other_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
     #[derive(Deserialize)]
-    struct Whole {
+    struct Envelope {
         body: Map<String, Value>,
     }
     #[derive(Deserialize)]
@@ -400,7 +400,7 @@ pub fn decode_other_reply(line: &[u8]) -> Result<Reply, UnreadableReply> {
         epoch: Option<u64>,
         incarnation: Option<u64>,
     }
-    let Whole { mut body } = read(&super::big_integers::wrap(line))?;
+    let Envelope { mut body } = read(&super::big_integers::wrap(line))?;
     match body.get("type").and_then(Value::as_str) {
         None => return Err(UnreadableReply("it has no `type`".to_owned())),
         Some("error") => return decode_reply(line),
