@@ -107,7 +107,7 @@ fn count(by_start: &[Span], mut questions: Vec<Question>) -> Vec<(Question, u64)
             let mut at = by_end[entered] + 1;
             while at < tree.len() {
                 tree[at] += 1;
-                at += at & at.wrapping_neg();
+                at += at.isolate_lowest_one();
             }
             entered += 1;
         }

@@ -327,7 +327,7 @@ pub fn hunt(campaign: &Campaign, seeds: Range<u64>, watcher: &impl Watcher) -> F
             scope.spawn(|| {
                 while !stop.load(Ordering::Relaxed) {
                     let take = |seed| (seed < seeds.end).then(|| seed + 1);
-                    let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) else {
+                    let Ok(seed) = next.try_update(Ordering::Relaxed, Ordering::Relaxed, take) else {
                         break;
                     };
                     let began = Instant::now();

@@ -112,7 +112,7 @@ fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: 
     let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
     let options = TestOptions {
         mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
-        workload: Some(test.workload.clone()).filter(|_| !test.is_driverless()),
+        workload: (!test.is_driverless()).then(|| test.workload.clone()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),
         control,

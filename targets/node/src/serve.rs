@@ -217,7 +217,6 @@ fn incarnation_seed(seed: u64, id: NodeId, incarnation: u64) -> u64 {
 ///
 /// The exit code is 0 after a signal, 2 for invalid arguments, 4 if the node cannot start or continue safely,
 /// and 101 after a panic.
-#[must_use]
 pub fn main(args: &NodeArgs) -> ExitCode {
     tracing_subscriber::fmt()
         .with_max_level(args.log)

@@ -114,7 +114,7 @@ impl Clauses {
                 }
             }
         }
-        let pair = open & open.wrapping_neg();
+        let pair = open.isolate_lowest_one();
         pair == 0 || self.solve(known | pair, so | pair) || self.solve(known | pair, so)
     }
 }

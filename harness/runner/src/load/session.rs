@@ -214,7 +214,11 @@ impl NodeSession {
         self.conn.insert(conn).call(&call).await
     }
 
-    /// A connection on which requests may be sent; or how the op ends that waited for it, of which nothing has left.
+    /// A connection that is ready for requests, or the completion of the op that waited for it and was not sent.
+    #[expect(
+        clippy::result_large_err,
+        reason = "the caller returns the completion by value"
+    )]
     async fn connect(&mut self) -> Result<Box<dyn Connection>, Completion> {
         let ((node, addr), timeout) = (self.setup.nodes[self.at], self.setup.timeout);
         let conn = self

@@ -174,8 +174,8 @@ impl Config {
                 return Err(unknown_master(&sentinel.master));
             };
             let count = |name: &str| {
-                let pair = fields.chunks_exact(2).find(|pair| pair[0].text() == name);
-                pair.and_then(|pair| pair[1].text().parse().ok())
+                let pair = fields.as_chunks().0.iter().find(|[key, _]| key.text() == name);
+                pair.and_then(|[_, value]| value.text().parse().ok())
                     .unwrap_or(0_usize)
             };
             if count("num-slaves") < replicas || count("num-other-sentinels") + 1 < addrs.len() {

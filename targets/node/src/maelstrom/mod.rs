@@ -106,7 +106,6 @@ impl From<String> for End {
 }
 
 /// Runs a host until its program exits or misbehaves.
-#[must_use]
 pub fn main(args: &MaelstromArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {

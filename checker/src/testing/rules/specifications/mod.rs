@@ -45,7 +45,7 @@ fn generate<S: Clone>(
         }
         Call {
             outcome,
-            answer: Some(result).filter(|_| outcome == Outcome::Ok),
+            answer: (outcome == Outcome::Ok).then_some(result),
             completed_ns: Some((now + choices.below(spread)) * NS_PER_MS),
             ..call(process, f, argument, (now - choices.below(spread)) * NS_PER_MS)
         }

@@ -156,7 +156,7 @@ impl Server {
             return Ok(Some(response));
         }
         thread::sleep(DELAY);
-        Ok(Some(response).filter(|_| !self.requests.is_multiple_of(TIMEOUT_ONE_IN)))
+        Ok((!self.requests.is_multiple_of(TIMEOUT_ONE_IN)).then_some(response))
     }
 
     fn is_loss_due(&self, request: &Value) -> bool {

@@ -44,7 +44,6 @@ pub(crate) const REPEAT_DELAY: Duration = Duration::from_millis(500);
 static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
 
 /// Supervises the node whose state is in `dir`.
-#[must_use]
 pub fn supervise(dir: &Path) -> ExitCode {
     extern "C" fn note_termination(_: libc::c_int) {
         IS_TERMINATING.store(true, Ordering::Relaxed);

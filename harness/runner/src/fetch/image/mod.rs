@@ -176,7 +176,7 @@ fn from_path(path: &Path, tag: Option<&str>) -> Result<Option<Image>> {
             about.ctime_nsec()
         )
     );
-    let key = Some(key.as_str()).filter(|_| about.is_file());
+    let key = about.is_file().then_some(key.as_str());
     if let Some(image) = key.and_then(known) {
         return Ok(Some(image));
     }

@@ -20,8 +20,7 @@ fn pairs_have_the_same_seed_schedule_and_load() {
         plan("--systems raft,raft/majority-as-half --seed 7 --runs 3 --nodes 3,5 --nemesis partition,kill")
             .unwrap();
     assert_eq!(plan.runs.len(), 2 * 3 * 2);
-    for pair in plan.runs.chunks_exact(2) {
-        let [a, b] = [&pair[0], &pair[1]];
+    for [a, b] in plan.runs.as_chunks().0 {
         assert_eq!((a.entrant, b.entrant, a.shape), (0, 1, b.shape));
         let (a, b) = (&a.test, &b.test);
         assert_eq!((a.seed, &a.schedule), (b.seed, &b.schedule));
