@@ -14,7 +14,7 @@ use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, LimitExceeded> {
     let words = key.ops.len().div_ceil(64);
     let mut done = vec![0_u64; words];
-    let mut visited: FxHashSet<(u32, SmallVec<[u64; 1]>)> = FxHashSet::default();
+    let mut visited: FxHashSet<(u32, SmallVec<u64, 1>)> = FxHashSet::default();
     let mut path = vec![Frame {
         value: NIL,
         chosen: None,
@@ -30,7 +30,7 @@ pub(crate) fn is_linearizable(key: &KeyOps, budget: &Budget) -> Result<bool, Lim
         match frame.advance(key, &done) {
             Some((op, value)) => {
                 done[op / 64] |= 1 << (op % 64);
-                if visited.insert((value, SmallVec::from_slice(&done))) {
+                if visited.insert((value, SmallVec::from(&done[..]))) {
                     path.push(Frame {
                         value,
                         chosen: Some(op),

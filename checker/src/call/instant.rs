@@ -1,6 +1,6 @@
 //! EDN timestamps, such as `#inst "2020-02-29T23:30:00.5+02:00"`. Everything after the year is optional.
 
-use chrono::NaiveDate;
+use jiff::civil::{self, Date};
 
 /// Nanoseconds since 1970. `None` if the text is not a timestamp, or is more precise than that.
 pub(super) fn nanoseconds(text: &str) -> Option<i128> {
@@ -33,8 +33,9 @@ pub(super) fn nanoseconds(text: &str) -> Option<i128> {
     if !rest.0.is_empty() || !is_valid_time {
         return None;
     }
-    let date = NaiveDate::from_ymd_opt(year as i32, month as u32, day as u32)?;
-    let minutes = (i64::from(date.to_epoch_days()) * 24 + hour) * 60 + minute - offset_minutes;
+    let date = Date::new(year as i16, month as i8, day as i8).ok()?;
+    let hours = date.duration_since(civil::date(1970, 1, 1)).as_hours() + hour;
+    let minutes = hours * 60 + minute - offset_minutes;
     Some(i128::from(minutes * 60 + second) * 1_000_000_000 + i128::from(fraction))
 }
 

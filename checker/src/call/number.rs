@@ -3,7 +3,7 @@
 use std::num::IntErrorKind;
 
 use num_bigint::BigInt;
-use num_rational::BigRational;
+use num_rational::Ratio;
 
 use super::Datum;
 
@@ -133,7 +133,7 @@ fn integer(value: &BigInt) -> Datum {
 }
 
 /// Parses a ratio into lowest terms. `None` if the text is not a ratio, or its denominator is 0.
-fn ratio(text: &str) -> Result<Option<BigRational>, &'static str> {
+fn ratio(text: &str) -> Result<Option<Ratio<BigInt>>, &'static str> {
     let (is_negative, unsigned) = signed(text);
     let Some((over, under)) = parts_of_ratio(unsigned).filter(|(_, under)| !under.is_empty()) else {
         return Ok(None);
@@ -143,7 +143,7 @@ fn ratio(text: &str) -> Result<Option<BigRational>, &'static str> {
     }
     let part = |digits: &str| BigInt::parse_bytes(digits.as_bytes(), 10).unwrap_or_default();
     let over = if is_negative { -part(over) } else { part(over) };
-    Ok(Some(BigRational::new(over, part(under))))
+    Ok(Some(Ratio::new(over, part(under))))
 }
 
 /// The numerator and denominator of a ratio, without leading zeros.

@@ -17,7 +17,7 @@ use crate::sort::SortByInts;
 /// A successor state, and the operation that leads to it.
 type Choice = (u32, u32);
 /// Most steps have at most one.
-pub(super) type Choices = SmallVec<[Choice; 2]>;
+pub(super) type Choices = SmallVec<Choice, 2>;
 
 /// A configuration on the current path, with its untried choices.
 struct Frame {

@@ -1,18 +1,16 @@
 //! Wall-clock times for directory names and reports. No verdict depends on them.
 
-use std::time::SystemTime;
-
-use chrono::DateTime;
+use jiff::Timestamp;
 
 /// A time in UTC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Utc(DateTime<chrono::Utc>);
+pub struct Utc(Timestamp);
 
 impl Utc {
     /// The current time.
     #[must_use]
     pub fn now() -> Self {
-        Self(SystemTime::now().into())
+        Self(Timestamp::now())
     }
 
     /// The time of a Unix timestamp; 1970 if that is out of range.
@@ -20,26 +18,26 @@ impl Utc {
     pub fn from_unix(seconds: u64) -> Self {
         let time = i64::try_from(seconds)
             .ok()
-            .and_then(|seconds| DateTime::from_timestamp(seconds, 0));
+            .and_then(|seconds| Timestamp::from_second(seconds).ok());
         Self(time.unwrap_or_default())
     }
 
     /// As a name that sorts by time: `20260131T030012Z`.
     #[must_use]
     pub fn compact(&self) -> String {
-        self.0.format("%Y%m%dT%H%M%SZ").to_string()
+        self.0.strftime("%Y%m%dT%H%M%SZ").to_string()
     }
 
     /// For people: `2026-01-31 03:00:12 UTC`.
     #[must_use]
     pub fn readable(&self) -> String {
-        self.0.format("%F %T UTC").to_string()
+        self.0.strftime("%F %T UTC").to_string()
     }
 
     /// The day: `2026-01-31`.
     #[must_use]
     pub fn date(&self) -> String {
-        self.0.format("%F").to_string()
+        self.0.strftime("%F").to_string()
     }
 }
 

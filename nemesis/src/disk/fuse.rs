@@ -9,22 +9,24 @@
 //! attributes) or implements them itself (locks, `copy_file_range`, `SEEK_DATA`).
 
 use std::ffi::OsStr;
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, LockOwner,
-    OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SecurityContext,
+    SetAttr, TimeOrNow, WriteFlags,
 };
 use nix::errno::Errno;
 
 use super::image::{INODES_MAX, NAME_MAX};
 use super::inode::{Body, Directory, File, Ino};
 use super::power::SyncCall;
-use super::state::{RequestClass, Settings, State, body_of};
+use super::state::{RequestClass, Settings, State};
 use super::watch::Subject;
 use super::{Disk, Refusal};
 use crate::schedule::FileOp;
@@ -84,6 +86,16 @@ fn kind(body: &Body) -> FileType {
         Body::Link(_) => FileType::Symlink,
         Body::Socket => FileType::Socket,
         Body::Pipe => FileType::NamedPipe,
+    }
+}
+
+fn body_of(kind: FileType) -> Result<Body, Errno> {
+    match kind {
+        FileType::RegularFile => Ok(Body::File(File::default())),
+        FileType::Socket => Ok(Body::Socket),
+        FileType::NamedPipe => Ok(Body::Pipe),
+        // An unprivileged user cannot create devices.
+        _ => Err(Errno::EPERM),
     }
 }
 
@@ -170,9 +182,9 @@ impl Server {
         }
     }
 
-    fn make(&self, by: &Request, at: (Ino, &OsStr), body: Body, mode: u32, reply: ReplyEntry) {
+    fn make(&self, by: &Request, at: (Ino, &OsStr), body: Body, access: (Mode, Owner), reply: ReplyEntry) {
         let mut state = self.disk.state();
-        let created = state.make(by, at, body, mode);
+        let created = state.make(by, at, body, access);
         finish_entry(&state, created, reply);
     }
 
@@ -186,6 +198,12 @@ impl Server {
 }
 
 impl Filesystem for Server {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // The parts of a large direct write must arrive in order, so that a fault leaves a prefix of it.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let mut state = self.disk.state();
         let found = state.image.find(parent.0, name);
@@ -210,18 +228,9 @@ impl Filesystem for Server {
         &self,
         by: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         handle: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let now = self.disk.state().image.time;
@@ -232,19 +241,19 @@ impl Filesystem for Server {
             })
         };
         let settings = Settings {
-            mode,
-            user,
-            group,
-            size,
-            accessed: time(accessed),
-            modified: time(modified),
+            mode: changes.mode.map(|mode| mode.bits()),
+            user: changes.uid,
+            group: changes.gid,
+            size: changes.size,
+            accessed: time(changes.atime),
+            modified: time(changes.mtime),
         };
         let set = |state: &mut State| {
             state
                 .set(by, ino.0, handle, settings)
                 .and_then(|()| attr(state, ino.0))
         };
-        let set = match size {
+        let set = match changes.size {
             Some(_) => self.watched(FileOp::Truncate, Subject::Inode(ino.0), set),
             None => set(&mut self.disk.state()),
         };
@@ -269,25 +278,53 @@ impl Filesystem for Server {
         by: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         _: u32,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        match body_of(mode) {
-            Ok(body) => self.make(by, (parent.0, name), body, mode & !umask, reply),
+        match body_of(kind) {
+            Ok(body) => self.make(by, (parent.0, name), body, (mode - umask, owner), reply),
             Err(error) => reply.error(errno(error)),
         }
     }
 
-    fn mkdir(&self, by: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        by: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         let body = Body::Directory(Directory::default());
-        self.make(by, (parent.0, name), body, mode & !umask, reply);
+        self.make(by, (parent.0, name), body, (mode - umask, owner), reply);
     }
 
-    fn symlink(&self, by: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        by: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         let body = Body::Link(target.to_owned());
-        self.make(by, (parent.0, name), body, 0o777, reply);
+        self.make(
+            by,
+            (parent.0, name),
+            body,
+            (Mode::from_bits_retain(0o777), owner),
+            reply,
+        );
     }
 
     fn link(&self, by: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -312,6 +349,7 @@ impl Filesystem for Server {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         if flags.bits() & !NO_REPLACE != 0 {
@@ -327,7 +365,7 @@ impl Filesystem for Server {
         finish(renamed, reply);
     }
 
-    fn open(&self, by: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, by: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         finish_open(self.disk.state().open(by, ino.0), reply);
     }
 
@@ -336,13 +374,21 @@ impl Filesystem for Server {
         by: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let created = self.watched(FileOp::Create, Subject::Entry(parent.0, name), |state| {
-            let ino = state.make(by, (parent.0, name), Body::File(File::default()), mode & !umask)?;
+            let ino = state.make(
+                by,
+                (parent.0, name),
+                Body::File(File::default()),
+                (mode - umask, owner),
+            )?;
             let handle = state.open(by, ino)?;
             Ok((attr(state, ino)?, handle))
         });
@@ -478,10 +524,13 @@ impl Filesystem for Server {
         handle: FileHandle,
         at: u64,
         len: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
-        let allocated = self.disk.state().allocate(by, ino.0, handle, (at, len), mode);
+        let allocated = self
+            .disk
+            .state()
+            .allocate(by, ino.0, handle, (at, len), mode.bits());
         finish(allocated, reply);
     }
 }

@@ -5,13 +5,13 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use fuser::{FileHandle, Request};
+use fuser::{FileHandle, Mode, Request};
 use nix::errno::Errno;
 use nix::libc;
 
 use super::Refusal;
 use super::image::Image;
-use super::inode::{Body, File, Ino, Owner};
+use super::inode::{Body, Ino, Owner};
 use crate::events::Events;
 use crate::node::Node;
 use crate::process::LogMark;
@@ -60,7 +60,7 @@ pub(super) enum RequestClass {
 /// The attributes to set. `None` leaves one unchanged.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Settings {
-    pub(super) mode: Option<u32>,
+    pub(super) mode: Option<u16>,
     pub(super) user: Option<u32>,
     pub(super) group: Option<u32>,
     pub(super) size: Option<u64>,
@@ -208,7 +208,7 @@ impl State {
         }
         self.admit(by, RequestClass::Other)?;
         self.image.set(ino, |attributes| {
-            attributes.mode = settings.mode.map_or(attributes.mode, permissions);
+            attributes.mode = settings.mode.unwrap_or(attributes.mode);
             attributes.owner.user = settings.user.unwrap_or(attributes.owner.user);
             attributes.owner.group = settings.group.unwrap_or(attributes.owner.group);
             attributes.accessed = settings.accessed.unwrap_or(attributes.accessed);
@@ -262,15 +262,15 @@ impl State {
         by: &Request,
         (parent, name): (Ino, &OsStr),
         body: Body,
-        mode: u32,
+        (mode, owner): (Mode, fuser::Owner),
     ) -> Result<Ino, Errno> {
         // A directory entry also needs space.
         self.admit(by, RequestClass::Allocating)?;
         let owner = Owner {
-            user: by.uid(),
-            group: by.gid(),
+            user: owner.uid,
+            group: owner.gid,
         };
-        let ino = self.image.make(parent, name, body, permissions(mode), owner)?;
+        let ino = self.image.make(parent, name, body, mode.bits(), owner)?;
         self.image.looked_up(ino);
         Ok(ino)
     }
@@ -286,21 +286,6 @@ impl State {
         self.image.looked_up(ino);
         Ok(ino)
     }
-}
-
-/// The inode that mknod(2) creates for a mode.
-pub(super) fn body_of(mode: u32) -> Result<Body, Errno> {
-    match mode & libc::S_IFMT {
-        0 | libc::S_IFREG => Ok(Body::File(File::default())),
-        libc::S_IFSOCK => Ok(Body::Socket),
-        libc::S_IFIFO => Ok(Body::Pipe),
-        // An unprivileged user cannot create devices.
-        _ => Err(Errno::EPERM),
-    }
-}
-
-fn permissions(mode: u32) -> u16 {
-    (mode & 0o7777) as u16
 }
 
 /// Whether a request comes from a thread of the harness.

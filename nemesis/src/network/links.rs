@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use netlink_packet_core::{
-    NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+    Emitable as _, NLM_F_ACK, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
 };
 use netlink_packet_route::address::{AddressAttribute, AddressMessage};
 use netlink_packet_route::link::{
@@ -117,7 +117,7 @@ impl RouteSocket {
             LinkAttribute::Address(hardware_address(address(node))),
             LinkAttribute::NetNsFd(namespace.as_fd().as_raw_fd()),
         ];
-        let peer = InfoData::Veth(InfoVeth::Peer(peer));
+        let peer = InfoData::Veth(vec![InfoVeth::Peer(peer)]);
         let pair = enabled_link(vec![
             LinkAttribute::IfName(format!("sb{node}")),
             LinkAttribute::Controller(bridge),
@@ -166,15 +166,15 @@ impl RouteSocket {
         };
         let mut message = NetlinkMessage::from(request);
         message.header.flags = NLM_F_REQUEST | NLM_F_ACK | create;
-        message.finalize();
-        let mut bytes = vec![0; message.buffer_len()];
-        message.serialize(&mut bytes);
         let exchange = || {
+            let mut bytes = Vec::new();
+            message.emit(&mut bytes).map_err(io::Error::other)?;
             send(self.0.as_raw_fd(), &bytes, MsgFlags::empty())?;
             let mut buffer = [0; ACKNOWLEDGEMENT_BYTES_MAX];
             let length = recv(self.0.as_raw_fd(), &mut buffer, MsgFlags::MSG_DONTWAIT)?;
             match NetlinkMessage::<Request>::deserialize(&buffer[..length]).map(|response| response.payload) {
-                Ok(NetlinkPayload::Error(error)) => error.code.map_or(Ok(()), |_| Err(error.to_io())),
+                Ok(NetlinkPayload::Error(response)) if response.is_ack() => Ok(()),
+                Ok(NetlinkPayload::Error(error)) => Err(error.to_io()),
                 _ => Err(Errno::EBADMSG.into()),
             }
         };

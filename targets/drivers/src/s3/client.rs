@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
 
 use async_trait::async_trait;
 use hyper::Method;
@@ -112,7 +111,7 @@ impl S3Client {
             body,
         };
         if let Some(credentials) = &self.config.credentials {
-            credentials.sign(&mut request, &self.http.authority(), SystemTime::now().into());
+            credentials.sign(&mut request, &self.http.authority(), jiff::Timestamp::now());
         }
         self.http.send(&request).await
     }

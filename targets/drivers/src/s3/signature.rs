@@ -1,7 +1,7 @@
 //! AWS Signature Version 4.
 
-use chrono::{DateTime, Utc};
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
 use crate::http_client::Request;
@@ -22,8 +22,8 @@ fn hmac(key: &[u8], text: &str) -> Vec<u8> {
 
 impl Credentials {
     /// Adds the headers that authenticate a request. Its query must be sorted and encoded, and its header names in lowercase.
-    pub(super) fn sign(&self, request: &mut Request, host: &str, now: DateTime<Utc>) {
-        let time = now.format("%Y%m%dT%H%M%SZ").to_string();
+    pub(super) fn sign(&self, request: &mut Request, host: &str, now: Timestamp) {
+        let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
         let payload = hex::encode(Sha256::digest(&request.body));
         let added = [
             ("host", host),

@@ -54,7 +54,7 @@ impl Hello {
 pub(super) fn encode_frame<T: Serialize>(value: &T) -> Result<Vec<u8>, usize> {
     let mut frame = Vec::with_capacity(TYPICAL_FRAME_BYTES);
     frame.extend_from_slice(&[0; 4]);
-    let mut frame = postcard::to_extend(value, frame).expect("messages of a protocol always encode");
+    postcard::to_extend(value, &mut frame).expect("messages of a protocol always encode");
     let len = frame.len() - 4;
     if len > MAX_FRAME_BYTES {
         return Err(len);

@@ -41,7 +41,7 @@ pub enum WalError {
         /// The offset in the file, in bytes.
         offset: usize,
         /// The decoder's error.
-        reason: postcard::Error,
+        reason: postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>,
     },
 }
 
@@ -177,8 +177,7 @@ impl Segment {
 fn append_all(out: &mut Vec<u8>, records: &[impl Serialize]) {
     for record in records {
         format::append_record(out, |out| {
-            let taken = std::mem::take(out);
-            *out = postcard::to_extend(record, taken).expect("records of a protocol always encode");
+            postcard::to_extend(record, out).expect("records of a protocol always encode");
         });
     }
 }

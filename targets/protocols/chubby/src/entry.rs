@@ -35,7 +35,7 @@ pub(crate) enum Entry {
 
 impl Entry {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("plain integers and bytes always encode into a vector")
+        postcard::to_vec(self).expect("plain integers and bytes always encode into a vector")
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Self {
@@ -93,7 +93,7 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("plain integers and bytes always encode into a vector")
+        postcard::to_vec(self).expect("plain integers and bytes always encode into a vector")
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Self {

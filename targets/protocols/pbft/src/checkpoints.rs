@@ -118,7 +118,7 @@ impl Pbft {
             return;
         }
         let state = State { executed, machine };
-        let state = postcard::to_stdvec(&state).expect("a state always encodes");
+        let state = postcard::to_vec(&state).expect("a state always encodes");
         let digest = Digest::of_bytes(&state);
         self.out.record(Record::Checkpoint {
             seq,

@@ -25,7 +25,7 @@ impl Digest {
     /// Never for protocol messages, which always encode.
     #[must_use]
     pub fn of(value: &impl Serialize) -> Self {
-        Self::of_bytes(&postcard::to_stdvec(value).expect("messages always encode"))
+        Self::of_bytes(&postcard::to_vec(value).expect("messages always encode"))
     }
 
     /// The first eight bytes as an integer, enough to distinguish the digests of one run.

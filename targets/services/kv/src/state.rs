@@ -191,7 +191,7 @@ impl StateMachine for Kv {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("plain data always encodes into a vector")
+        postcard::to_vec(self).expect("plain data always encodes into a vector")
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {

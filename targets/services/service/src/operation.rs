@@ -135,7 +135,7 @@ impl Response {
 }
 
 fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain integers always encode into a vector")
+    postcard::to_vec(value).expect("plain integers always encode into a vector")
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, DecodeError> {

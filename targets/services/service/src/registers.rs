@@ -181,7 +181,7 @@ impl StateMachine for Registers {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("a map of integers always encodes into a vector")
+        postcard::to_vec(self).expect("a map of integers always encodes into a vector")
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {

@@ -168,7 +168,7 @@ macro_rules! travels {
             /// Encodes the value.
             #[must_use]
             pub fn encode(&self) -> Vec<u8> {
-                postcard::to_stdvec(self).expect("plain data always encodes into a vector")
+                postcard::to_vec(self).expect("plain data always encodes into a vector")
             }
 
             /// Decodes a value, or returns `None` if the bytes are invalid.

@@ -26,7 +26,7 @@ struct Span {
 #[derive(Default)]
 pub(super) struct Sends {
     /// Indeterminate calls that reported offsets. These count only if a poll proves the commit.
-    indeterminate: Vec<(u32, SmallVec<[Reported; 1]>)>,
+    indeterminate: Vec<(u32, SmallVec<Reported, 1>)>,
 }
 
 impl Sends {
@@ -88,7 +88,7 @@ impl Sends {
 
 /// Places the messages of a committed call, and checks their order.
 fn commit(calls: &impl Source, at: u32, sends: &[Reported], logs: &mut Logs, findings: &mut Findings) {
-    let mut spans: SmallVec<[Span; 1]> = SmallVec::new();
+    let mut spans: SmallVec<Span, 1> = SmallVec::new();
     for &Reported { log, message, offset } in sends {
         logs.place(message, offset, at);
         match spans.iter_mut().find(|span| span.log == log) {
