@@ -108,9 +108,7 @@ pub fn duplicate_version(
     let mut numbered: Vec<_> = numbered.collect();
     numbered.sort_unstable();
     // The same holds for a system that always reports one version.
-    let has_versions = numbered
-        .windows(2)
-        .any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1);
+    let has_versions = numbered.array_windows().any(|[a, b]| a.0 == b.0 && a.1 != b.1);
     if !has_versions {
         return None;
     }

@@ -55,8 +55,8 @@ pub(crate) fn graph(facts: &Facts, pairs: &[Pair], kinds: Kinds, reads: Reads) -
 fn writes(facts: &Facts, pairs: &[Pair], edges: &mut Edges) {
     for key in 0..facts.writers.len() {
         let (fixed, free) = facts.writers.of(key).split_at(facts.fixed[key] as usize);
-        for pair in fixed.windows(2) {
-            edges.link(pair[0], pair[1], Kind::WriteWrite);
+        for &[earlier, later] in fixed.array_windows() {
+            edges.link(earlier, later, Kind::WriteWrite);
         }
         if let Some(last) = fixed.last() {
             for next in free {

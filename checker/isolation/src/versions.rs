@@ -29,9 +29,9 @@ pub(crate) fn order(txns: &Txns<'_>, observed: &mut Observed) {
             .filter(|write| txns.writes[**write as usize].is_last)
             .filter_map(|write| Some((*write, version(write)?)))
             .collect();
-        if let Some(pair) = reported.windows(2).find(|pair| pair[0].1 > pair[1].1) {
-            let are_both_read = !rest.contains(&pair[1].0);
-            note_contradiction(txns, observed, pair[0], pair[1], are_both_read);
+        if let Some(&[first, second]) = reported.array_windows().find(|[a, b]| a.1 > b.1) {
+            let are_both_read = !rest.contains(&second.0);
+            note_contradiction(txns, observed, first, second, are_both_read);
         }
         if !is_complete && !reported.is_empty() {
             let key = txns.keys[key];

@@ -90,7 +90,7 @@ impl Reader<'_> {
         self.reads.clear();
         self.reads.extend(seen.iter().map(|seen| seen.of).zip(0..));
         self.reads.sort_unstable();
-        let reads_again = self.reads.windows(2).any(|pair| pair[0].0.key == pair[1].0.key);
+        let reads_again = self.reads.array_windows().any(|[a, b]| a.0.key == b.0.key);
         for (at, seen) in seen.iter().enumerate() {
             let writers = self.facts.writers.of(seen.of.key as usize);
             let is_in_order = seen.of.version <= self.facts.fixed[seen.of.key as usize];

@@ -135,9 +135,9 @@ fn path(steps: &[Step], path: &[u32]) -> Result<(u32, u32), Refusal> {
     let (Some(first), Some(last)) = (path.first(), path.last()) else {
         return Err(Refusal::DoesNotFollow("the cycle has no steps".to_owned()));
     };
-    for pair in path.windows(2) {
-        if step(&pair[0])?.after != step(&pair[1])?.before {
-            let why = format!("step {} does not continue from step {}", pair[1], pair[0]);
+    for [from, to] in path.array_windows() {
+        if step(from)?.after != step(to)?.before {
+            let why = format!("step {to} does not continue from step {from}");
             return Err(Refusal::DoesNotFollow(why));
         }
     }

@@ -52,8 +52,8 @@ impl Graph {
         returns.sort_unstable();
         returns.dedup();
         let barriers: Vec<NodeIndex> = returns.iter().map(|_| graph.add_node(Node::Barrier)).collect();
-        for pair in barriers.windows(2) {
-            graph.add_edge(pair[0], pair[1], None);
+        for &[earlier, later] in barriers.array_windows() {
+            graph.add_edge(earlier, later, None);
         }
         for at in 0..ops.len() {
             if let Ok(barrier) = returns.binary_search(&op(at).end) {

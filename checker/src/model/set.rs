@@ -287,9 +287,9 @@ pub(super) fn elements<'a>(call: &Call, result: &'a Datum) -> Result<Vec<&'a Dat
 
 /// The duplicate elements of a sorted list.
 pub(super) fn doubled(all: &[u32]) -> impl Iterator<Item = u32> {
-    all.windows(2)
-        .filter(|pair| pair[0] == pair[1])
-        .map(|pair| pair[0])
+    all.array_windows()
+        .filter(|[a, b]| a == b)
+        .map(|&[element, _]| element)
 }
 
 pub(super) fn op(call: &Call, symbols: &mut Symbols) -> Result<Option<Op>, String> {

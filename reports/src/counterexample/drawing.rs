@@ -214,9 +214,9 @@ impl Axis {
         let moments: Vec<u64> = moments.into_iter().collect();
         let mut at = 0.0;
         let mut places = vec![0.0];
-        for pair in moments.windows(2) {
+        for [earlier, later] in moments.array_windows() {
             // A constant plus the logarithm of the gap, so that every gap is visible and none dominates.
-            at += 2.0 + ((pair[1] - pair[0]) as f64 / clock.unit()).ln_1p();
+            at += 2.0 + ((later - earlier) as f64 / clock.unit()).ln_1p();
             places.push(at);
         }
         let open_ended = ops.iter().any(|op| finite_end(op).is_none());

@@ -126,7 +126,7 @@ fn object(entries: &[(Datum, Datum)], out: &mut String) -> Result<(), &'static s
     }
     out.push('}');
     names.sort();
-    match names.windows(2).any(|two| two[0] == two[1]) {
+    match names.array_windows().any(|[a, b]| a == b) {
         true => Err("a map with two keys of the same name"),
         false => Ok(()),
     }

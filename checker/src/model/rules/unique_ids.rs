@@ -28,8 +28,8 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
     })?;
     findings.count("generated", hashes.len() as u64);
     hashes.sort_unstable();
-    let repeated = hashes.windows(2).filter(|pair| pair[0] == pair[1]);
-    let repeated: FxHashSet<u64> = repeated.map(|pair| pair[0]).collect();
+    let repeated = hashes.array_windows().filter(|[a, b]| a == b);
+    let repeated: FxHashSet<u64> = repeated.map(|&[hash, _]| hash).collect();
     drop(hashes);
     // The number of occurrences of each candidate, and its first calls.
     let mut candidates: FxHashMap<Datum, (usize, Vec<u32>)> = FxHashMap::default();

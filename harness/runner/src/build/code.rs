@@ -66,9 +66,9 @@ impl Code {
             .unwrap_or_default();
         let mut programs = Vec::from_iter(program(task.words.iter().map(String::as_str)));
         let mut class_paths = Vec::from_iter(variable("CLASSPATH"));
-        for pair in task.words.windows(2) {
-            if pair[0].starts_with('-') && pair[0].ends_with('c') && task.words[0].ends_with("sh") {
-                programs.extend(shell_programs(&pair[1]));
+        for [option, script] in task.words.array_windows() {
+            if option.starts_with('-') && option.ends_with('c') && task.words[0].ends_with("sh") {
+                programs.extend(shell_programs(script));
             }
         }
         let words: Vec<&str> = task
@@ -77,9 +77,9 @@ impl Code {
             .flat_map(|word| word.split_whitespace())
             .collect();
         let flags = words
-            .windows(2)
-            .filter(|pair| CLASS_PATH_FLAGS.contains(&pair[0]));
-        class_paths.extend(flags.map(|pair| pair[1].to_owned()));
+            .array_windows()
+            .filter(|[flag, _]| CLASS_PATH_FLAGS.contains(flag));
+        class_paths.extend(flags.map(|&[_, path]| path.to_owned()));
         for name in programs {
             let mut candidates = std::env::split_paths(&search_path).map(|directory| directory.join(name));
             if let Some(path) = candidates.find(|path| path.is_absolute() && is_executable(path)) {

@@ -322,9 +322,9 @@ impl Watched {
             });
         }
         let sorted = sorted(changes);
-        if let Some(twice) = sorted.windows(2).find(|two| two[0] == two[1]) {
+        if let Some([twice, _]) = sorted.array_windows().find(|[a, b]| a == b) {
             findings.found("repeated-change", || {
-                let reason = format!("{} received the change at revision {} twice", who(), twice[0].0);
+                let reason = format!("{} received the change at revision {} twice", who(), twice.0);
                 Example::new([at], reason)
             });
         }

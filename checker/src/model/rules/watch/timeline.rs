@@ -208,9 +208,9 @@ impl Timeline {
 
     /// Checks that revisions are unique and increase in real time, and narrows the times of the changes accordingly.
     fn check_revisions(&mut self, calls: &impl Source, findings: &mut Findings) {
-        for pair in self.entries.windows(2) {
-            if let (Some(one), Some(other)) = (pair[0].update, pair[1].update)
-                && pair[0].change.revision == pair[1].change.revision
+        for [a, b] in self.entries.array_windows() {
+            if let (Some(one), Some(other)) = (a.update, b.update)
+                && a.change.revision == b.change.revision
             {
                 report_shared(calls, [one, other], findings);
             }

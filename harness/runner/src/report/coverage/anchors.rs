@@ -118,8 +118,7 @@ pub(super) fn anchors(scene: &Observed<'_>) -> Vec<Anchor> {
             anchors.push(of_fault(fault, fault.in_force_ns().end, "ends"));
         }
     }
-    let changes = reigns.windows(2).map(|pair| {
-        let (before, now) = (pair[0], pair[1]);
+    let changes = reigns.array_windows().map(|&[before, now]| {
         let who = match before.leader == now.leader {
             true => "the leader leads again",
             false => "another node leads",
