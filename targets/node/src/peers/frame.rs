@@ -69,7 +69,8 @@ pub(crate) struct Frame(BytesMut);
 
 impl Frame {
     pub(crate) fn decode<T: DeserializeOwned>(&self) -> io::Result<T> {
-        postcard::from_bytes(&self.0).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        let problem = "a frame cannot be decoded; run the same protocol and version on all nodes";
+        postcard::from_bytes(&self.0).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, problem))
     }
 }
 

@@ -34,14 +34,14 @@ pub enum WalError {
         offset: usize,
     },
     /// A record is intact, but does not belong to this protocol.
-    #[error("the record at byte {offset} of {path} does not belong to this protocol: {reason}")]
+    #[error(
+        "the record at byte {offset} of {path} does not belong to this protocol; use an empty data directory"
+    )]
     Foreign {
         /// The segment.
         path: PathBuf,
         /// The offset in the file, in bytes.
         offset: usize,
-        /// The decoder's error.
-        reason: postcard::DeserializerError<postcard::UnexpectedEnd, std::convert::Infallible>,
     },
 }
 
@@ -98,10 +98,9 @@ impl Segment {
             }
         }
         let decode = |payload: std::ops::Range<usize>| {
-            postcard::from_bytes(&bytes[payload.clone()]).map_err(|reason| WalError::Foreign {
+            postcard::from_bytes(&bytes[payload.clone()]).map_err(|_| WalError::Foreign {
                 path: path.clone(),
                 offset: payload.start,
-                reason,
             })
         };
         let records = payloads.into_iter().map(decode).collect::<Result<_, _>>()?;

@@ -195,8 +195,9 @@ impl StateMachine for Kv {
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {
-        let restored: Self =
-            postcard::from_bytes(snapshot).map_err(|error| format!("not a kv snapshot: {error}"))?;
+        let restored: Self = postcard::from_bytes(snapshot).map_err(
+            |_| "not a kv snapshot; run the same service on all nodes, with empty data directories",
+        )?;
         *self = Self {
             mutant: self.mutant,
             ..restored

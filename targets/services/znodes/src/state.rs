@@ -284,8 +284,9 @@ impl StateMachine for Znodes {
     }
 
     fn restore(&mut self, snapshot: &[u8]) -> Result<(), String> {
-        let restored: Self =
-            postcard::from_bytes(snapshot).map_err(|error| format!("not a znodes snapshot: {error}"))?;
+        let restored: Self = postcard::from_bytes(snapshot).map_err(
+            |_| "not a znodes snapshot; run the same service on all nodes, with empty data directories",
+        )?;
         *self = Self {
             mutant: self.mutant,
             ..restored
