@@ -108,7 +108,7 @@ fn attr(state: &State, ino: Ino) -> Result<FileAttr, Errno> {
         atime: inode.attributes.accessed,
         mtime: inode.attributes.modified,
         ctime: inode.attributes.changed,
-        // Linux does not ask a FUSE file system for it.
+        // Linux reads it only through `statx`, which is not implemented.
         crtime: SystemTime::UNIX_EPOCH,
         kind: kind(&inode.body),
         perm: inode.attributes.mode,

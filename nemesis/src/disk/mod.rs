@@ -253,8 +253,8 @@ impl Mount {
 impl Drop for Mount {
     fn drop(&mut self) {
         if let Some(session) = self.session.take() {
-            // Detach it even if it is busy. The thread ends when the kernel releases the mount, at the latest with the
-            // run.
+            // Detach it first, because dropping the session would wait for a busy mount. The thread ends when the kernel
+            // releases the mount, at the latest with the run.
             let _ = umount2(&self.disk.root, MntFlags::MNT_DETACH);
             drop(session);
         }
