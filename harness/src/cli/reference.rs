@@ -11,7 +11,7 @@ const REGENERATE: &str = "UPDATE_CLI_REFERENCE=1 cargo test -p splitbrain --lib 
 const COLUMNS: usize = 120;
 
 /// The environment variables that belong to no option.
-const ENVIRONMENT: [(&str, &str); 7] = [
+const ENVIRONMENT: [(&str, &str); 8] = [
     (
         splitbrain_runner::fetch::CACHE,
         "Directory for downloaded releases and unpacked images [default: ~/.cache/splitbrain]",
@@ -27,6 +27,10 @@ const ENVIRONMENT: [(&str, &str); 7] = [
     (
         splitbrain_runner::fetch::image::MAX_LAYER,
         "Size limit of an unpacked image layer, in MiB [default: 8192]",
+    ),
+    (
+        "SPLITBRAIN_SECRET_NAME",
+        "The value of `[secret:NAME]` in a stored run or command",
     ),
     (
         splitbrain_runner::store::limits::MAX_LOG,

@@ -32,13 +32,10 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         let run = RunDirectory::open(&args.run)?;
         output::print(&format!("{}\n", bug_report::write(&run)?.display()));
         // Scripts read the standard output as one path.
-        output::note(&match bug_report::archive::write(&run) {
-            Ok(archive) => format!(
-                "note: attach {}\n  It has the system file, its paths, and any environment values of a compose file; check them first.",
-                archive.display()
-            ),
-            Err(failure) => format!("warning: no archive was written: {failure}"),
-        });
+        output::note(&format!(
+            "note: attach {}",
+            bug_report::archive::write(&run)?.display()
+        ));
         return Ok(Exit::Pass);
     }
     if let Some(directory) = ComparisonDirectory::open(&args.run) {

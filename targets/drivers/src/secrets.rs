@@ -1,4 +1,4 @@
-//! Secrets: the values that templates read from the environment with `secret('NAME')`. They must not be stored or printed.
+//! Masks the secrets of this process in text: those of its test, and the values of `secret('NAME')` in templates.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -18,7 +18,22 @@ const LINE_BYTES_MIN: usize = 8;
 /// A shorter beginning or end of a secret, such as the scheme of a URL, may occur anywhere too.
 const PART_BYTES_MIN: usize = 16;
 
-pub(crate) fn add(secret: &str) {
+/// A shorter value, such as `root` or `true`, is a secret only if a template declares it.
+pub const BYTES_MIN: usize = 6;
+/// The length of the longest plain value, such as `minioadmin`.
+const PLAIN_BYTES_MAX: usize = 10;
+
+/// Whether a value is so short, or so like an ordinary word or number, that any text may contain it by chance.
+#[must_use]
+pub fn is_plain(value: &str) -> bool {
+    let consists_of = |class: fn(&u8) -> bool| value.as_bytes().iter().all(class);
+    value.len() < BYTES_MIN
+        || value.len() <= PLAIN_BYTES_MAX
+            && (consists_of(u8::is_ascii_lowercase) || consists_of(u8::is_ascii_digit))
+}
+
+/// Masks a value and its common encodings from now on.
+pub fn add(secret: &str) {
     // The template of a request adds its secrets each time that it is rendered.
     if is_known(secret) {
         return;
@@ -109,7 +124,7 @@ pub(crate) fn derived(text: &str, encoded: String) -> String {
     encoded
 }
 
-/// The secrets that templates have read so far, the longest first.
+/// The secrets that have been added so far, the longest first.
 #[must_use]
 pub fn known() -> Vec<String> {
     KNOWN.read().unwrap_or_else(PoisonError::into_inner).clone()

@@ -118,8 +118,8 @@ pub fn subject(text: &str) -> Result<(&'static dyn System, Option<&'static Mutan
     }
 }
 
-/// The system that a file describes.
-fn own_system(file: &Path) -> Result<&'static dyn System> {
+/// Reads a system file or a compose file. References to secrets remain.
+pub(super) fn read_spec(file: &Path) -> Result<SystemSpec> {
     let fail = |error: &dyn std::fmt::Display| {
         Failure::Usage(format!("cannot use the system {}: {error}", file.display()))
     };
@@ -130,10 +130,15 @@ fn own_system(file: &Path) -> Result<&'static dyn System> {
             file.display()
         )));
     }
-    let own = match is_compose_file(file) {
-        true => super::compose::spec(file)?,
-        false => SystemSpec::read(file).map_err(|error| fail(&error))?,
-    };
+    match is_compose_file(file) {
+        true => super::compose::spec(file),
+        false => SystemSpec::read(file).map_err(|error| fail(&error)),
+    }
+}
+
+/// The system that a file describes.
+fn own_system(file: &Path) -> Result<&'static dyn System> {
+    let own = super::secrets::references::restored(read_spec(file)?)?;
     let system = of_spec(&own)?;
     if own.has_workload() {
         return Ok(system);

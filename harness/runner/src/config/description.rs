@@ -58,7 +58,7 @@ impl Test {
             false => self
                 .options
                 .iter()
-                .map(|(name, value)| format!("{name}={value}"))
+                .map(|(name, value)| format!("{name}={}", self.secrets().masked_option(value)))
                 .collect::<Vec<_>>()
                 .join(", "),
         };

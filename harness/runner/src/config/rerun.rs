@@ -83,6 +83,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("mutant", format!("{}/{mutant}", test.system));
     }
     for (name, value) in &test.options {
+        let value = test.secrets().masked_option(value);
         add("option", format!("{name}={}", value.replace(',', ",,")));
     }
     add("nodes", test.layout().voters.to_string());
@@ -155,7 +156,7 @@ pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String
         add("nemesis", test.fault_names().join(","));
     }
     if let Some(target) = &test.upgrade_to {
-        add("upgrade-to", target.clone());
+        add("upgrade-to", test.secrets().masked_upgrade(target));
     }
     if let Some(range) = test.fault_time {
         add("fault-time", range.to_string());

@@ -21,6 +21,7 @@ use super::levels::one_level;
 use super::options::TestOptions;
 use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, without_trust_in_clocks};
 use super::rerun;
+use super::secrets::references;
 use super::suite::SUITE;
 use super::test_file::{Resolved, ShownLogs, Test, node_names};
 use super::unused::hidden;
@@ -139,7 +140,7 @@ impl Request<'_> {
             resolved: Resolved {
                 system: system.into(),
                 workload: self.workload.into(),
-                program: None,
+                ..Resolved::default()
             },
             spec: spec.cloned().map(Box::new),
             // Later steps set the rest.
@@ -175,6 +176,7 @@ impl Request<'_> {
         let mut options = self.options.clone();
         // The groups are rendered with them.
         test.options = system_options(self.system, &options.option)?;
+        test.find_secrets();
         (options.nemesis, test.unavailable_faults) = super::default_faults::expand(self.options, test)?;
         for sentence in &test.unavailable_faults {
             output::note_once(&format!("note: {sentence}"));
@@ -329,6 +331,7 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
                 "`{text}` is not a valid option; write NAME=VALUE"
             )));
         };
+        let value = &references::substituted(value, &references::resolve(value, None)?);
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Each node has its own working directory, and a bare name would be searched in the `PATH`.
         let program = (name == PROGRAM && system.spec().is_none_or(SystemSpec::has_server))

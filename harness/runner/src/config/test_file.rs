@@ -20,6 +20,7 @@ use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
 use super::registry::registry;
+use super::secrets::Secrets;
 use super::sequence::Omission;
 use super::speed::Speed;
 use crate::failure::{Failure, Result};
@@ -219,6 +220,7 @@ pub(super) struct Resolved {
     pub(super) workload: OnceLock<&'static Workload>,
     /// The program of that workload, if it has one and may start it.
     pub(super) program: Option<&'static Program>,
+    pub(super) secrets: Secrets,
 }
 
 impl fmt::Debug for Resolved {
@@ -359,13 +361,13 @@ impl Test {
         Ok(self.resolved.workload.get_or_init(|| workload))
     }
 
-    /// The file's text.
+    /// The file's text, which has references in the place of secrets.
     ///
     /// # Panics
     /// Never: all fields can be written as JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("a test is plain data") + "\n"
+        serde_json::to_string_pretty(&self.masked()).expect("a test is plain data") + "\n"
     }
 
     /// The system's program, where it is not the installed one.

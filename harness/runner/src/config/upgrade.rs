@@ -36,6 +36,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         upgraded
             .options
             .extend(system_options(old, std::slice::from_ref(target))?);
+        upgraded.find_secrets();
         return if upgraded.options == test.options {
             Err(unchanged())
         } else {
@@ -62,6 +63,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     new.name().clone_into(&mut upgraded.system);
     upgraded.resolved = Resolved::default();
     upgraded.spec = new.spec().cloned().map(Box::new);
+    upgraded.find_secrets();
     Ok(Some(upgraded))
 }
 

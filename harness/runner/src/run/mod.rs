@@ -255,6 +255,9 @@ fn create_directory(test: &Test) -> Result<RunDirectory> {
     )?;
     RunDirectory::write(&folder.test_json(), test.to_json().as_bytes())?;
     system_files::store(test, &folder)?;
+    if test.spec().is_some() {
+        RunDirectory::write(&folder.path().join(store::secrets::UNMASKED), &[])?;
+    }
     Ok(folder)
 }
 
@@ -282,6 +285,7 @@ fn inside(
     let dropped = limits.finish();
     let recorded = recorded.inspect_err(|failure| {
         // There is nothing to judge; the files still say why. Ignore a second failure.
+        let _ = store::secrets::erase(folder);
         let results = store::secrets::masked_results(abandoned(test, failure, faster_run));
         let _ = crate::report::write::store_results(folder, &results);
         match reporting {

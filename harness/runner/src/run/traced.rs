@@ -8,6 +8,7 @@
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::sandbox::Entered;
@@ -16,6 +17,7 @@ use splitbrain_reports::results::RunVerdict;
 use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::profile::Profile;
+use crate::config::secrets::Secrets;
 use crate::config::test_file::{ShownLogs, Test};
 use crate::config::{Speed, rerun};
 use crate::exit::Exit;
@@ -25,6 +27,9 @@ use crate::output;
 use crate::report::redraw;
 use crate::store::RunDirectory;
 use crate::verdict::acceleration::{Acceleration, FasterRun};
+
+/// The secrets of the resumed run. Unlike its arguments and its directory, this file is private to the sandbox.
+const SECRETS: &str = "/run/secrets.json";
 
 /// What the resumed run needs, besides its directory.
 #[derive(Serialize, Deserialize)]
@@ -115,6 +120,10 @@ fn hand_over(test: &Test, folder: &RunDirectory, faster_run: Option<FasterRun>) 
         faster_run,
     })
     .expect("it is plain data");
+    let secrets = serde_json::to_vec(test.secrets()).expect("they are plain data");
+    if let Err(failure) = RunDirectory::write(Path::new(SECRETS), &secrets) {
+        return failure;
+    }
     let mut command = Command::new("/proc/self/exe");
     command.arg0(std::env::args_os().next().unwrap_or_default());
     command.args(["resume", "--", &handover]).arg(folder.path());
@@ -147,7 +156,17 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     let _ = nix::sys::prctl::set_name(c"splitbrain");
     image::restore(images);
     let folder = RunDirectory::open(directory)?;
-    let mut test = Test::read(&folder.test_json())?.with_program()?;
+    let secrets =
+        take_secrets().map_err(|error| crate::failure::host("reading the run's secrets", &error))?;
+    let mut test = Test::read(&folder.test_json())?
+        .with_secrets(secrets)
+        .with_program()?;
     test.shown_logs = shown_logs;
     inside(&test, &folder, faster_run.as_ref(), None)
+}
+
+fn take_secrets() -> io::Result<Secrets> {
+    let text = fs::read_to_string(SECRETS)?;
+    fs::remove_file(SECRETS)?;
+    Ok(serde_json::from_str(&text)?)
 }

@@ -3,7 +3,7 @@
 pub mod compaction;
 mod directory;
 pub mod limits;
-pub(crate) mod secrets;
+pub mod secrets;
 pub mod system_files;
 
 pub use directory::*;

@@ -1,7 +1,7 @@
 //! Masks secrets in what a run stores: its documents, the data in its history, and the files of its nodes.
 //!
-//! A secret is masked in all free text. In a name or in data, only a long one is, because a short one may occur there by
-//! chance, and masking it could change the verdict.
+//! A secret is masked in all free text. In data, a plain one is not, and in a name only a long one is: they may occur
+//! there by chance, and masking them could change the verdict.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -10,7 +10,7 @@ use std::path::Path;
 
 use memchr::memmem;
 use serde_json::Value;
-use splitbrain_drivers::secrets::{MASK, known, redact};
+use splitbrain_drivers::secrets::{MASK, is_plain, known, redact};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::RunResults;
 
@@ -19,19 +19,34 @@ use super::{RunDirectory, system_files};
 const CHUNK_BYTES: usize = 1 << 20;
 const LONG_BYTES_MIN: usize = 16;
 
+/// An empty file in each directory that may contain secrets, such as a run that was killed. No archive includes these.
+pub const UNMASKED: &str = "secrets-not-masked";
+
 /// Overwrites each secret in the files that nodes and commands wrote. They must have exited.
 pub(crate) fn erase(run: &RunDirectory) -> io::Result<()> {
     let secrets = known();
-    if secrets.is_empty() {
-        return Ok(());
+    if !secrets.is_empty() {
+        overwrite_run(run, &secrets)?;
     }
+    let marker = run.path().join(UNMASKED);
+    if marker.exists() {
+        fs::remove_file(marker)
+    } else {
+        Ok(())
+    }
+}
+
+fn overwrite_run(run: &RunDirectory, secrets: &[String]) -> io::Result<()> {
     // If the store is full, the logs can still be overwritten in place.
     let masked = system_files::mask_stored(run);
     for entry in fs::read_dir(run.path())? {
         let path = entry?.path();
         if path.is_dir() || path.extension().is_some_and(|extension| extension == "log") {
-            overwrite(&path, &secrets)?;
+            overwrite(&path, secrets)?;
         }
+    }
+    if !run.nemesis().exists() {
+        return masked;
     }
     let mut faults = String::new();
     for line in fs::read_to_string(run.nemesis())?.lines() {
@@ -45,7 +60,7 @@ pub(crate) fn masked_results(results: RunResults) -> RunResults {
     if known().is_empty() {
         return results;
     }
-    // The command has no value from the environment, and a weak secret may equal one of its words.
+    // The command has references instead, and a weak secret may equal one of its words.
     let command = results.command.clone();
     let document = masked_document(serde_json::to_value(results).expect("results are plain data"));
     RunResults {
@@ -66,10 +81,10 @@ pub(crate) fn masked_data(value: Value) -> Value {
 
 /// The limit of a workload program that could return a secret that is not masked.
 pub(crate) fn short_secret_limit() -> Option<Limit> {
-    known().iter().any(|it| it.len() < LONG_BYTES_MIN).then(|| {
+    known().iter().any(|it| is_plain(it)).then(|| {
         let detail =
-            format!("secrets shorter than {LONG_BYTES_MIN} bytes are not masked in the workload's results");
-        Limit::of_configuration("short-secret", detail, Some("use longer ones".to_owned()))
+            "a secret that is a short word or number is not masked in the workload's results".to_owned();
+        Limit::of_configuration("short-secret", detail, Some("use a longer one".to_owned()))
     })
 }
 
@@ -85,7 +100,10 @@ enum Content {
 fn masked(value: Value, content: Content, secrets: &[String]) -> Value {
     let is_name = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
     let without_long = |text: String| {
-        let long = secrets.iter().filter(|secret| secret.len() >= LONG_BYTES_MIN);
+        let long = secrets.iter().filter(|secret| match content {
+            Content::Data => !is_plain(secret),
+            Content::Text | Content::Unknown => secret.len() >= LONG_BYTES_MIN,
+        });
         long.fold(text, |text, secret| text.replace(secret, MASK))
     };
     let field = |(name, value): (String, Value)| match (content, name.as_str()) {

@@ -3,140 +3,72 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use splitbrain_drivers::secrets::{MASK, redact};
 use splitbrain_reports::results::EndedNode;
 use splitbrain_systems::SystemSpec;
 
 use super::RunDirectory;
+use super::secrets::UNMASKED;
+use crate::config::referenced_files;
+pub use crate::config::referenced_files::StoredFile;
+use crate::config::secrets::{Secrets, references};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
-const STORED: &str = "system-files.json";
+pub const STORED: &str = "system-files.json";
 /// Marks a directory of restored files. It names the system's original directory, or is empty if that run did not start.
 const ORIGIN: &str = ".restored-from";
-/// The size limit of one file, in bytes.
-const FILE_MAX: u64 = 64 * 1024;
-/// The size limit of all files together, in bytes.
-const TOTAL_MAX: u64 = 256 * 1024;
-/// The limit on the number of files.
-const COUNT_MAX: usize = 32;
-
-/// A file that a system uses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredFile {
-    /// Its path, relative to the system's directory.
-    pub path: PathBuf,
-    /// Its size in bytes.
-    pub bytes: u64,
-    /// Its content without secrets, unless it is binary, exceeds a size limit or contains a private key.
-    pub text: Option<String>,
-}
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(test: &Test, run: &RunDirectory) -> Result<()> {
     if test.spec().is_none() {
         return Ok(());
     }
-    warn_of_inline_key(test);
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
     RunDirectory::write(&run.path().join(STORED), &json)
 }
 
-/// Warns of a key in the system file itself, which `repro` needs unchanged. Commands that hide the output of their runs
-/// call this too.
-pub fn warn_of_inline_key(test: &Test) {
-    if test.spec().is_some_and(|spec| has_private_key(&spec.to_toml())) {
-        crate::output::note_once(
-            "warning: the system file contains a private key, which is stored with the run; move the key to its own file",
-        );
-    }
-}
-
 /// Masks the stored files again. A template may have read a secret after they were stored.
 pub(super) fn mask_stored(run: &RunDirectory) -> io::Result<()> {
-    let Some(files) = stored(run) else {
+    let Some(files) = stored(run, &Secrets::default()) else {
         return Ok(());
     };
-    fs::write(
-        run.path().join(STORED),
-        serde_json::to_vec_pretty(&masked(files))?,
-    )
+    fs::write(run.path().join(STORED), serde_json::to_vec_pretty(&files)?)
 }
 
-fn masked(mut files: Vec<StoredFile>) -> Vec<StoredFile> {
-    for text in files.iter_mut().filter_map(|file| file.text.as_mut()) {
-        *text = redact(text).into_owned();
+fn masked(mut files: Vec<StoredFile>, secrets: &Secrets) -> Vec<StoredFile> {
+    for file in &mut files {
+        let text = file
+            .text
+            .as_ref()
+            .and_then(|text| secrets.masked_file(&file.path, text));
+        file.text = text.map(|text| redact(&text).into_owned());
     }
     files
 }
 
-/// The files as they were at the start of a run, if it stored them.
+/// The files as they were at the start of a run, if it stored them. They are masked again, whatever wrote them.
 #[must_use]
-pub fn stored(run: &RunDirectory) -> Option<Vec<StoredFile>> {
+pub fn stored(run: &RunDirectory, secrets: &Secrets) -> Option<Vec<StoredFile>> {
     let json = fs::read_to_string(run.path().join(STORED)).ok()?;
-    let mut files: Vec<StoredFile> = serde_json::from_str(&json).ok()?;
-    // A private key must not leave the run, whatever wrote this file.
-    for file in &mut files {
-        file.text.take_if(|text| has_private_key(text));
-    }
-    Some(files)
+    Some(masked(serde_json::from_str(&json).ok()?, secrets))
 }
 
-/// Whether a text has a private key in the format of PEM, OpenSSH or PGP.
-#[must_use]
-pub fn has_private_key(text: &str) -> bool {
-    text.contains("PRIVATE KEY-----") || text.contains("PRIVATE KEY BLOCK-----")
-}
-
-/// The files as they are now: those that the commands name relative to the system's directory, and the neighbors that
-/// these mention in turn. Files named by an absolute path, and hidden neighbors such as `.env`, are left out.
+/// The files as they are now, without their secrets.
 #[must_use]
 pub fn collect(test: &Test) -> Vec<StoredFile> {
-    let Some(own) = test.spec().filter(|own| own.path().is_some()) else {
-        return Vec::new();
-    };
-    let mut files: Vec<StoredFile> = Vec::new();
-    let mut pending = named(own, test);
-    let mut room = TOTAL_MAX;
-    while !pending.is_empty() && files.len() < COUNT_MAX {
-        let path = pending.remove(0);
-        let full = own.folder.join(&path);
-        let Some(about) = fs::metadata(&full).ok().filter(fs::Metadata::is_file) else {
-            continue;
-        };
-        if full == own.file || files.iter().any(|file| file.path == path) {
-            continue;
-        }
-        let bytes = about.len();
-        let text = (bytes <= FILE_MAX.min(room)).then(|| fs::read_to_string(&full).ok());
-        let text = text.flatten().filter(|text| !text.contains('\0'));
-        if let Some(text) = &text {
-            room -= bytes;
-            pending.extend(mentioned(own, &path, text));
-        }
-        let text = text.filter(|text| !has_private_key(text));
-        files.push(StoredFile { path, bytes, text });
-    }
-    masked(files)
+    let own = test.spec().filter(|own| own.path().is_some());
+    let files = own.map(|own| referenced_files::collect(own, &Vec::from_iter(test.options.clone())));
+    masked(files.unwrap_or_default(), test.secrets())
 }
 
-/// The paths that the commands and the workload of a system name, relative to its directory.
-fn named(own: &SystemSpec, test: &Test) -> Vec<PathBuf> {
-    let paths = own.named_paths(&Vec::from_iter(test.options.clone())).into_iter();
-    let workload = own
-        .workload_file()
-        .filter(|path| path.is_relative())
-        .map(Path::to_owned);
-    paths
-        .chain(workload)
-        .map(|path| path.components().collect())
-        .collect()
+fn named(spec: &SystemSpec, test: &Test) -> Vec<PathBuf> {
+    referenced_files::named(spec, &Vec::from_iter(test.options.clone()))
 }
 
 /// The error in the configuration that explains why these nodes exited before the load, if there is one.
@@ -182,55 +114,15 @@ fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
         .find(|path| !path.exists() && errors.iter().any(|line| line.contains(&*path.to_string_lossy())))
 }
 
-/// The modules of the Python package with this name that is next to `path`, including those of its subpackages.
-fn package(own: &SystemSpec, path: &Path, name: &str) -> Vec<String> {
-    let entries = fs::read_dir(own.folder.join(path.with_file_name(name)));
-    let mut modules = Vec::new();
-    for entry in entries.into_iter().flatten().flatten() {
-        let inner = format!("{name}/{}", entry.file_name().to_string_lossy());
-        // The type of an entry is that of a link itself, so a cycle of links ends here.
-        if entry.file_type().is_ok_and(|it| it.is_dir()) && entry.path().join("__init__.py").is_file() {
-            modules.extend(package(own, path, &inner));
-        } else if entry.path().extension().is_some_and(|it| it == "py") {
-            modules.push(inner);
-        }
-    }
-    modules
-}
-
-/// The files next to `path` that its text names, or imports as Python modules.
-fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
-    let mut names = Vec::new();
-    for line in text.lines().map(str::trim_start) {
-        let is_import = line.starts_with("import ") || line.starts_with("from ");
-        for word in line.split(|c: char| !c.is_alphanumeric() && !"._-".contains(c)) {
-            if is_import {
-                // The directories that an import names need no `__init__.py`.
-                let module = word.trim_start_matches('.').replace('.', "/");
-                let parents = Path::new(&module).ancestors().filter_map(Path::to_str);
-                let packages = parents.filter(|name| !name.is_empty());
-                names.extend(packages.flat_map(|name| package(own, path, name)));
-                names.push(module + ".py");
-            } else if word.contains('.') {
-                names.push(word.to_owned());
-            }
-        }
-    }
-    names.sort_unstable();
-    names.dedup();
-    let visible = names.iter().filter(|name| !name.starts_with('.'));
-    let paths = visible.map(|name| path.with_file_name(name));
-    paths.filter(|path| own.folder.join(path).is_file()).collect()
-}
-
 /// Makes the test of a `run` use its stored files if one that the system file names is gone, or their whole directory. They
 /// are written to a directory in `parent`.
 ///
 /// # Errors
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
+/// [`Failure::Usage`] if the value of a secret is missing.
 pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()> {
-    let (Some(mut spec), Some(files)) = (test.spec().cloned(), stored(run)) else {
-        return Ok(());
+    let (Some(mut spec), Some(files)) = (test.spec().cloned(), stored(run, test.secrets())) else {
+        return test.secret_values("").map(drop);
     };
     // The other files are only mentioned by these, and may be unnecessary.
     let mut needed = named(&spec, test);
@@ -241,7 +133,7 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
         .chain(spec.path().map(|_| spec.folder.clone()))
         .find(|it| !it.exists())
     else {
-        return Ok(());
+        return test.secret_values("").map(drop);
     };
     let mut usable = Vec::new();
     for file in files {
@@ -272,6 +164,7 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
             spec.folder.display()
         )));
     }
+    insert_secrets(&mut usable, test)?;
     let has_started = run.read_results().is_ok_and(|it| it.load_end_ns.is_some());
     let origin = if has_started {
         spec.folder.display().to_string()
@@ -303,6 +196,23 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
     Ok(())
 }
 
+/// Replaces the references in the files of a test with their values, and marks the files as secret if there were any.
+fn insert_secrets(files: &mut Vec<StoredFile>, test: &Test) -> Result<()> {
+    let texts = String::from_iter(files.iter().filter_map(|file| file.text.as_deref()));
+    let values = test.secret_values(&texts)?;
+    for text in files.iter_mut().filter_map(|file| file.text.as_mut()) {
+        *text = references::substituted(text, &values);
+    }
+    if !references::names(&texts).is_empty() {
+        files.push(StoredFile {
+            path: UNMASKED.into(),
+            bytes: 0,
+            text: None,
+        });
+    }
+    Ok(())
+}
+
 /// Creates a directory with these files, unless an earlier command has, and returns its absolute path.
 fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
     if directory.is_dir() {
@@ -311,7 +221,7 @@ fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
     // Another command may use the directory as soon as it exists.
     let partial = directory.with_extension(std::process::id().to_string());
     fs::create_dir_all(directory.parent().unwrap_or(directory))?;
-    fs::create_dir(&partial)?;
+    fs::DirBuilder::new().mode(0o700).create(&partial)?;
     for StoredFile { path, text, .. } in files {
         let (path, text) = (partial.join(path), text.as_deref().unwrap_or_default());
         fs::create_dir_all(path.parent().unwrap_or(&partial))?;
@@ -351,6 +261,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::referenced_files::FILE_MAX;
 
     #[test]
     fn a_secret_is_masked_in_the_stored_files_even_if_it_is_read_later() {
@@ -367,7 +278,7 @@ mod tests {
         store(&test, &run).unwrap();
         Variables::default().render("{{ secret('PATH') }}").unwrap();
         crate::store::secrets::erase(&run).unwrap();
-        for files in [stored(&run).unwrap(), collect(&test)] {
+        for files in [stored(&run, test.secrets()).unwrap(), collect(&test)] {
             assert_eq!(files[0].text.as_deref(), Some("login [secret]"));
         }
     }
@@ -389,7 +300,7 @@ mod tests {
             ("proto.py", "import adapter"),
             ("a.conf", "a"),
             ("b.conf", "b"),
-            (".env", "secret"),
+            (".env", "A=1"),
             ("large", &"x".repeat(FILE_MAX as usize + 1)),
         ] {
             fs::write(dir.path().join(name), text).unwrap();
@@ -402,7 +313,7 @@ mod tests {
         let found: Vec<_> = (files.iter())
             .map(|file| (file.path.to_str().unwrap(), file.text.is_some()))
             .collect();
-        let expected = ["node.sh", "b.conf", "large", "adapter.py", "proto.py"];
+        let expected = ["node.sh", "b.conf", "large", ".env", "adapter.py", "proto.py"];
         assert_eq!(found, expected.map(|name| (name, name != "large")));
     }
 

@@ -71,6 +71,7 @@ pub(super) const FILES: &[(&str, &[u8])] = embed! {
     "docs/reference/protocol.md"
     "docs/reference/python.md"
     "docs/reference/results.md"
+    "docs/reference/secrets.md"
     "docs/reference/shrinking.md"
     "docs/reference/suites.md"
     "docs/reference/support-matrix.md"

@@ -82,6 +82,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
     let bug = Bug::new(&found);
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;
+    stored.secret_values("")?;
     let repository = Repository::find()?;
     let [good, bad] = repository.resolve(&options.good, &options.bad)?;
     let store = options.store.as_deref().unwrap_or(run.path());

@@ -43,7 +43,11 @@ impl Relocation {
         match value {
             Value::String(text) => *text = self.text(text),
             Value::Array(values) => values.iter_mut().for_each(|value| self.value(value)),
-            Value::Table(table) => table.iter_mut().for_each(|(_, value)| self.value(value)),
+            Value::Table(table) => {
+                // A worktree lacks untracked files, such as `.env`.
+                let relocated = table.iter_mut().filter(|(key, _)| *key != "secrets-from");
+                relocated.for_each(|(_, value)| self.value(value));
+            }
             _ => {}
         }
     }

@@ -28,7 +28,7 @@ use crate::store::RunDirectory;
 use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
 use crate::workload::ops::OWN_RULE;
-use reproduction::{files, has_own_file, portable_upgrade, steps, without_directory};
+use reproduction::{files, portable_upgrade, steps, without_directory};
 
 const NS_PER_S: f64 = 1e9;
 /// Faults that ended at most this long before the counterexample may be related to it.
@@ -51,12 +51,19 @@ struct Extras {
     are_original: bool,
 }
 
+/// The test of a run without secrets, also if an earlier release has stored them.
+fn masked_test(directory: &RunDirectory) -> Result<Test> {
+    let mut test = Test::read(&directory.test_json())?;
+    test.find_secrets();
+    Ok(test.masked())
+}
+
 /// Writes the report of a run with a finding into its directory.
 ///
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
 pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
-    let (test, results) = (Test::read(&directory.test_json())?, read_results(directory)?);
+    let (test, results) = (masked_test(directory)?, read_results(directory)?);
     let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
     let claim = violated().find(|claim| Some(&claim.read_mode) == mode);
@@ -67,7 +74,7 @@ pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
             directory.path().display()
         )));
     }
-    let stored = system_files::stored(directory);
+    let stored = system_files::stored(directory, test.secrets());
     // The explanation is derived from the other files.
     if !directory.cause().exists()
         && let Err(failure) = redraw(directory)
@@ -86,16 +93,14 @@ pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
         files: stored.unwrap_or_else(|| system_files::collect(&test)),
     };
     let path = directory.path().join("bug-report.md");
-    RunDirectory::write(&path, report(&test, &results, claim, &extras).as_bytes())?;
+    let text = test
+        .secrets()
+        .masked_text(report(&test, &results, claim, &extras));
+    RunDirectory::write(&path, text.as_bytes())?;
     output::note(&output::wrap(
         &format!("note: {}", reproducibility(&extras)),
         output::width(),
     ));
-    if has_own_file(&test) {
-        output::note(
-            "note: the report includes your system's files; check them for secrets before you publish it",
-        );
-    }
     Ok(path)
 }
 
@@ -206,7 +211,7 @@ fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Ext
     }
     section("Environment", &environment(test, results));
     section("Reproducibility", &reproducibility(extras));
-    section("Steps to reproduce", &steps(test));
+    section("Steps to reproduce", &steps(test, &extras.files));
     let files = files(test, &extras.files, extras.are_original);
     if !files.is_empty() {
         section("Files", &files);
@@ -532,7 +537,7 @@ mod tests {
     fn the_system_file_of_an_upgrade_is_requested() {
         let mut test = configure(TestOptions::from_command("splitbrain run --seed 5").unwrap()).unwrap();
         test.upgrade_to = Some("/home/me/next/system.toml".to_owned());
-        let text = steps(&test) + &environment(&test, &RunResults::default());
+        let text = steps(&test, &[]) + &environment(&test, &RunResults::default());
         for part in [
             "--upgrade-to upgrade/system.toml",
             "second system file",

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use splitbrain_systems::SystemSpec;
 
 use super::archive::NAME;
+use crate::config::secrets::references;
 use crate::output::{markdown_block, markdown_code};
-use crate::system_files::{self, StoredFile};
+use crate::system_files::StoredFile;
 use crate::test_file::Test;
 use crate::{rerun, schedule_file};
 
@@ -18,12 +19,12 @@ const SYSTEM_FILE: &str = "system.toml";
 const SCHEDULE_FILE: &str = "schedule.toml";
 
 /// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
-pub(super) fn has_own_file(test: &Test) -> bool {
+fn has_own_file(test: &Test) -> bool {
     test.spec().and_then(SystemSpec::path).is_some()
 }
 
 /// The command that reproduces the run, without the store and the directories of this machine.
-pub(super) fn steps(test: &Test) -> String {
+pub(super) fn steps(test: &Test, scripts: &[StoredFile]) -> String {
     let mut files = Vec::new();
     let arguments = rerun::arguments(test, test.has_all_read_modes).into_iter();
     let arguments: Vec<(&str, String)> = arguments
@@ -43,9 +44,25 @@ pub(super) fn steps(test: &Test) -> String {
         "Run this command with Splitbrain {}. It needs one Linux machine, and for disk faults access to /dev/fuse.\n\n{}\n\nIt starts the \
          nodes, repeats the load and the faults, and writes an HTML report with a timeline of the operations. The seed \
          determines the requests and the fault schedule but not the timing of processes, so it may take several runs.{attached}\n\n\
+         {}\
          If you have `{NAME}.tar.gz`, unpack it and run `splitbrain repro {NAME}` instead. It also has the history, the logs and that HTML report.",
         test.splitbrain,
-        markdown_block("sh", &rerun::line("run", &arguments))
+        markdown_block("sh", &rerun::line("run", &arguments)),
+        needed_secrets(test, scripts)
+    )
+}
+
+/// A paragraph that names the values which a reproduction needs, if there are any.
+fn needed_secrets(test: &Test, scripts: &[StoredFile]) -> String {
+    let text = test.to_json() + &String::from_iter(scripts.iter().filter_map(|file| file.text.as_deref()));
+    let names = references::names(&text);
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(
+        "Secrets were replaced by references such as `[secret:NAME]`. Set their values first. If you copy a script from \
+         this report, write the values into it.\n\n{}\n\n",
+        markdown_block("sh", &references::export_command(names))
     )
 }
 
@@ -87,14 +104,14 @@ pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> 
     let toml = |name: &str, text: String| StoredFile {
         path: name.into(),
         bytes: text.len() as u64,
-        text: Some(text).filter(|text| text.len() <= TOML_MAX && !system_files::has_private_key(text)),
+        text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
     let system = test
         .spec()
         .filter(|_| has_own_file(test))
         .cloned()
         .map(|mut own| {
-            (own.folder, own.file) = (PathBuf::new(), PathBuf::new());
+            (own.folder, own.file, own.secrets_from) = (PathBuf::new(), PathBuf::new(), None);
             toml(SYSTEM_FILE, own.to_toml())
         });
     let schedule = (test.schedule_file.as_ref()).map(|_| {
@@ -113,7 +130,7 @@ pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> 
         let body = match &file.text {
             Some(content) => markdown_block(language.unwrap_or("text"), content),
             None => format!(
-                "Not included: the file is binary, is too large or contains a private key ({} bytes).",
+                "Not included: the file is binary, is too large or is secret ({} bytes).",
                 file.bytes
             ),
         };
@@ -133,7 +150,7 @@ mod tests {
     use crate::options::TestOptions;
 
     #[test]
-    fn a_system_file_with_a_private_key_is_not_quoted() {
+    fn an_inline_private_key_is_requested_instead_of_quoted() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("system.toml");
         let system =
@@ -141,7 +158,10 @@ mod tests {
         std::fs::write(&path, system).unwrap();
         let line = format!("splitbrain run --system {}", path.display());
         let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let text = files(&test, &[], true);
-        assert!(text.contains("Not included") && !text.contains("BEGIN"), "{text}");
+        let text = steps(&test, &[]) + &files(&test.masked(), &[], true);
+        assert!(
+            text.contains("export SPLITBRAIN_SECRET_PRIVATE_KEY=VALUE\n") && !text.contains("BEGIN"),
+            "{text}"
+        );
     }
 }

@@ -306,7 +306,6 @@ impl ComparisonOptions {
                 ..self.run_options(of_entrant, modes, shape, seed)
             };
             let mut test = config::configure(options.clone())?;
-            crate::system_files::warn_of_inline_key(&test);
             // Stating the default durations gives it the same faults as the other systems.
             if config::has_long_fault(&test)? {
                 let (low_ms, high_ms) = Intervals::for_time_limit(test.time_limit.as_millis()).fault_ms;

@@ -15,6 +15,7 @@ use splitbrain_reports::results::RunResults;
 use tokio::process::Child;
 use tokio::sync::watch;
 
+use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{IMAGES, MAX_LAYER};
@@ -64,6 +65,7 @@ pub fn command_of(program: &Path) -> Command {
     for name in names.filter(|name| name.to_string_lossy().starts_with(VARIABLES)) {
         command.env_remove(name);
     }
+    command.envs(references::environment());
     let follow_parent = || set_pdeathsig(Signal::SIGKILL).map_err(io::Error::from);
     // SAFETY: between fork and exec only prctl(2) is called, which is async-signal-safe; nothing is allocated.
     unsafe { command.pre_exec(follow_parent) };

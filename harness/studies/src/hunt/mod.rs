@@ -249,7 +249,6 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         build: options.build.clone(),
         ..settings
     })?;
-    crate::system_files::warn_of_inline_key(&test);
     let mut scale = TimeScale::of(&test)?;
     let groups = groups::Groups::new(test.clone(), &field, catalog::faults(&options.nemesis)?.variants)?;
     let is_scoped = groups.as_ref().is_some_and(groups::Groups::is_exclusive);

@@ -116,3 +116,77 @@ fn no_part_of_a_secret_is_printed_or_stored() {
     );
     assert_contains(&output_of("logs store/latest", 0), &["bad token [secret]"]);
 }
+
+/// No template declares its secrets. Its node prints them, writes them into its data, and prints their checksum.
+fn with_undeclared_secrets() -> Workspace {
+    let workspace = Workspace::new();
+    let system = r#"
+        name = "mine"
+        nodes = 1
+        options.api_token = ""
+        test = [{ name = "fails", command = ["sh", "-c", "sleep 1; exit 1"] }]
+
+        [[process]]
+        command = ["sh", "{{ dir }}/start.sh", "postgres://app:swordfish%401@n1/db", "{{ api_token }}"]
+        env = { PGPASSWORD = "postgres" }"#;
+    let script = r#"
+        . "$(dirname "$0")/prod.env"
+        echo "user $PGPASSWORD: $1 $2 $DB_SECRET $HOST_TOKEN" | tee data
+        echo "$1 $2 $DB_SECRET" | cksum
+        exec sleep 600"#;
+    fs::create_dir(workspace.path("app")).unwrap();
+    workspace.write("app/system.toml", system);
+    workspace.write("app/start.sh", script);
+    workspace.write("app/prod.env", "export DB_SECRET=swordfish-2\n");
+    workspace
+}
+
+#[test]
+fn undeclared_secrets_are_masked_and_a_reproduction_gets_them_again() {
+    let workspace = with_undeclared_secrets();
+    let output_of = |line: &str, supplied: &[(&str, &str)], code: i32| {
+        let mut command = workspace.command(line);
+        command.env("HOST_TOKEN", "swordfish-4");
+        command.envs(
+            supplied
+                .iter()
+                .map(|(name, value)| (format!("SPLITBRAIN_SECRET_{name}"), value)),
+        );
+        let output = finish(command.spawn().unwrap(), code);
+        assert_masked(line, &output);
+        output
+    };
+    let log = |store: &str| workspace.read(&format!("{store}/latest/nodes/n1/stdout.log"));
+
+    output_of(
+        "run app/system.toml --option api_token=swordfish-3 --time-limit 1s",
+        &[],
+        1,
+    );
+    output_of("report store/latest --bug", &[], 0);
+    assert_contains(&log("store"), &["user postgres: postgres://app:****"]);
+    let option = [("OPTION_API_TOKEN", "swordfish-3")];
+    let error = output_of("repro store/latest", &[], 2);
+    assert_contains(&error, &["export SPLITBRAIN_SECRET_OPTION_API_TOKEN=VALUE\n"]);
+    output_of("repro store/latest --runs 1 --store here", &option, 1);
+    assert_eq!(log("here"), log("store"));
+    for store in ["store", "here"] {
+        assert_files_masked(&workspace.path(store));
+    }
+
+    // As on another machine.
+    fs::remove_dir_all(workspace.path("app")).unwrap();
+    let names = "DB_SECRET, OPTION_API_TOKEN, PGPASSWORD, URL_PASSWORD\n";
+    assert_contains(&output_of("repro store/latest", &[], 2), &[names]);
+    let report = workspace.read("store/latest/bug-report.md");
+    assert_contains(&report, &["export SPLITBRAIN_SECRET_DB_SECRET=VALUE "]);
+    let all = [
+        option[0],
+        ("DB_SECRET", "swordfish-2"),
+        ("PGPASSWORD", "postgres"),
+        ("URL_PASSWORD", "swordfish%401"),
+    ];
+    output_of("repro store/latest --runs 1 --store elsewhere", &all, 1);
+    assert_eq!(log("elsewhere"), log("store"));
+    assert_files_masked(&workspace.path("elsewhere/latest"));
+}

@@ -135,7 +135,9 @@ pub(crate) fn authorization(table: &Table<'_>) -> Result<Option<(String, String)
     let value = match (table.login()?, table.text("token")?) {
         (Some(_), Some(_)) => return Err(table.error("token", "set either `user` or `token`, not both")),
         (Some((user, password)), None) => {
-            let encoded = secrets::derived(&password, STANDARD.encode(format!("{user}:{password}")));
+            let encoded = STANDARD.encode(format!("{user}:{password}"));
+            // Unlike a plain password, this does not occur by chance.
+            secrets::add(&encoded);
             Some(format!("Basic {encoded}"))
         }
         (None, token) => token.map(|token| format!("Bearer {token}")),

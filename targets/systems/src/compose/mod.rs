@@ -40,6 +40,8 @@ pub struct Project {
     pub model: Value,
     /// What was ignored or changed, a sentence each.
     pub warnings: Vec<String>,
+    /// The variables of all its environment files.
+    pub file_variables: Vec<(String, String)>,
     path: PathBuf,
     override_file: Option<PathBuf>,
     variables: Environment,
@@ -53,6 +55,14 @@ pub fn is_compose_file(path: &Path) -> bool {
         .is_some_and(|extension| extension == "yaml" || extension == "yml")
 }
 
+/// The variables that the text of an environment file sets.
+///
+/// # Errors
+/// The cause and the fix, if it is invalid.
+pub fn env_variables(text: &str) -> Result<Environment, String> {
+    variables::env_file(&text.replace("\r\n", "\n"), &Environment::new(), &mut Vec::new())
+}
+
 impl Project {
     /// Reads a compose file with these environment variables.
     ///
@@ -63,6 +73,7 @@ impl Project {
         let mut project = Self {
             model: Value::Null,
             warnings: Vec::new(),
+            file_variables: Vec::new(),
             path: path.clone(),
             override_file: overrides::find(&path),
             variables,
@@ -95,6 +106,12 @@ impl Project {
         dir_of(&self.path)
     }
 
+    /// The name and the path of each secret that is a file.
+    pub fn secret_files(&self) -> impl Iterator<Item = (&str, &Path)> {
+        let secrets = fields(&self.model["secrets"]).iter();
+        secrets.filter_map(|(name, secret)| Some((name.as_str(), Path::new(secret["file"].as_str()?))))
+    }
+
     fn warn(&mut self, warning: String) {
         if !self.warnings.contains(&warning) {
             self.warnings.push(warning);
@@ -123,7 +140,9 @@ impl Project {
         let mut unset = Vec::new();
         let parsed = variables::env_file(&self.read_text(path)?, outer, &mut unset);
         self.warn_unset(unset);
-        parsed.map_err(|error| format!("{}: {error}", path.display()))
+        let parsed = parsed.map_err(|error| format!("{}: {error}", path.display()))?;
+        self.file_variables.extend(parsed.clone());
+        Ok(parsed)
     }
 
     /// An interpolated file.

@@ -120,7 +120,7 @@ impl Project {
                     )
                 };
                 let (path, template) = (
-                    format!("{section}/{}", volumes.len()),
+                    format!("{section}/{}/{}", volumes.len(), literal(&name, &[])),
                     literal(content.ok_or_else(missing)?, &[]),
                 );
                 volumes.push(format!("{{{{ data }}}}/{path}:{}:ro", literal(&target, &[])));

@@ -117,6 +117,9 @@ pub struct SystemSpec {
     /// The file itself, absolute. It is empty for a system of the catalog.
     #[serde(default, skip_serializing_if = "is_default")]
     pub file: PathBuf,
+    /// In a stored copy, the original file. It has the values of the copy's references to secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_from: Option<PathBuf>,
     /// Settings that `--option` changes, with their defaults.
     #[serde(default, skip_serializing_if = "is_default")]
     pub options: Strings,

@@ -22,7 +22,7 @@ pub fn heal(run: &Path, is_allowed: bool) -> Result<Exit> {
         return Ok(Exit::Pass);
     };
     let injections = pending.injections();
-    let (external, _) = External::new(&Test::read(&run.test_json())?, run.path(), pending)?;
+    let (external, _) = External::new(&Test::read(&run.test_json())?.unmasked()?, run.path(), pending)?;
     for injection in injections.iter().rev() {
         let tasks = external.tasks(injection).map_err(Failure::Usage)?;
         let commands = [tasks.heal, tasks.confirm]

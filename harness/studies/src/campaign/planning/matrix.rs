@@ -32,7 +32,6 @@ pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
             ..options.clone()
         };
         let test = config::configure(seeded)?;
-        crate::system_files::warn_of_inline_key(&test);
         let spec = test.spec();
         let described_by = spec
             .and_then(|spec| spec.path())

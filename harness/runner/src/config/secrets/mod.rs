@@ -1,0 +1,305 @@
+//! The secrets that a test has without declaring them, and its configuration without them.
+//!
+//! A stored configuration has a [reference](references) in the place of each secret, so that it can run again. All other
+//! text is masked by [`splitbrain_drivers::secrets`], to which the values are added.
+
+mod discovery;
+mod patterns;
+pub mod references;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use splitbrain_drivers::secrets::MASK;
+pub use splitbrain_drivers::secrets::{is_plain, known};
+use splitbrain_systems::SystemSpec;
+use splitbrain_systems::compose::{env_variables, is_compose_file};
+
+pub use patterns::has_private_key;
+pub(super) use patterns::is_env_file;
+use patterns::{definitions, is_program, secret_of_file};
+use references::{Values, reference, substituted};
+
+use super::test_file::Test;
+use crate::failure::Result;
+
+/// Where a value is replaced.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+enum Scope {
+    /// Wherever it occurs.
+    Everywhere,
+    /// Only where it is defined, because it may also occur as ordinary text.
+    Definitions,
+    /// As the whole value of `--option`, which contains a secret.
+    Option,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Secret {
+    /// The name of its reference.
+    name: String,
+    value: String,
+    scope: Scope,
+    /// The variables of environment files that have this value. They define it, whatever their names.
+    variables: Vec<String>,
+}
+
+impl Secret {
+    fn new(name: String, value: &str, scope: Scope) -> Self {
+        Self {
+            name,
+            value: value.to_owned(),
+            scope,
+            variables: Vec::new(),
+        }
+    }
+}
+
+/// The secrets of one test.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Secrets(Vec<Secret>);
+
+impl Secrets {
+    /// Finds the secrets of a test, and masks them in all further output of this process.
+    pub(super) fn of(test: &Test) -> Self {
+        let mut options = Vec::from_iter(test.options.clone());
+        let upgrade = test.upgrade_to.as_ref().and_then(|target| target.split_once('='));
+        options.extend(upgrade.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        // The files of the catalog are public.
+        let own = test.spec().filter(|spec| spec.path().is_some());
+        let mut secrets = own.map_or_else(Self::default, |spec| Self::of_system(spec, &options));
+        for (option, value) in &options {
+            secrets.scan(option, value, false);
+        }
+        for (option, value) in options {
+            let is_secret = secrets.searched().any(|it| value.contains(&it.value));
+            if let Some(name) = references::option_name(&option, &value, is_secret) {
+                secrets.0.push(Secret::new(name, &value, Scope::Option));
+            }
+        }
+        secrets.register();
+        secrets
+    }
+
+    fn searched(&self) -> impl Iterator<Item = &Secret> {
+        self.0.iter().filter(|it| it.scope == Scope::Everywhere)
+    }
+
+    fn register(&self) {
+        self.searched()
+            .for_each(|it| splitbrain_drivers::secrets::add(&it.value));
+    }
+
+    fn values(&self) -> Values {
+        self.0
+            .iter()
+            .map(|it| (it.name.clone(), it.value.clone()))
+            .collect()
+    }
+
+    /// The value of `key`, with references in the place of its secrets.
+    fn masked(&self, key: &str, text: &str, in_program: bool) -> String {
+        let with_value = |value: &str| {
+            self.0
+                .iter()
+                .find(|it| it.scope != Scope::Option && it.value == value)
+        };
+        let defined = definitions(key, text, in_program).into_iter();
+        let mut places =
+            Vec::from_iter(defined.filter_map(|(_, at)| Some((at.start, with_value(&text[at])?))));
+        for secret in self.searched() {
+            places.extend(text.match_indices(&secret.value).map(|(at, _)| (at, secret)));
+        }
+        let variable = with_value(text).filter(|it| it.variables.iter().any(|name| name == key));
+        places.extend(variable.map(|it| (0, it)));
+        places.sort_by_key(|(at, secret)| (*at, std::cmp::Reverse(secret.value.len())));
+        let (mut masked, mut end) = (String::new(), 0);
+        for (start, secret) in places {
+            if start >= end {
+                masked.extend([&text[end..start], &reference(&secret.name)]);
+                end = start + secret.value.len();
+            }
+        }
+        masked + &text[end..]
+    }
+
+    /// A document without these secrets. Unlike those that templates declare, they do not occur by chance.
+    #[must_use]
+    pub fn masked_text(&self, text: String) -> String {
+        self.searched()
+            .fold(text, |text, it| text.replace(&it.value, MASK))
+    }
+
+    /// The value of an option, or its reference.
+    pub(super) fn masked_option(&self, value: &str) -> String {
+        let secret = self
+            .0
+            .iter()
+            .find(|it| it.scope == Scope::Option && it.value == value);
+        secret.map_or_else(|| value.to_owned(), |it| reference(&it.name))
+    }
+
+    /// The value of `--upgrade-to`, which may be an option.
+    pub(super) fn masked_upgrade(&self, target: &str) -> String {
+        match target.split_once('=') {
+            Some((name, value)) => format!("{name}={}", self.masked_option(value)),
+            None => target.to_owned(),
+        }
+    }
+
+    /// The reference for a variable of an environment file. Equal secrets share one, so that it is supplied once.
+    fn masked_variable(&self, name: &str, value: String) -> String {
+        if value.is_empty() || value.starts_with(references::OPEN) {
+            return value;
+        }
+        let known = self
+            .0
+            .iter()
+            .find(|it| it.scope != Scope::Option && it.value == value);
+        let known = known.map(|it| it.name.clone());
+        let is_taken = |name: &str| self.0.iter().any(|it| it.name == name);
+        reference(&known.unwrap_or_else(|| references::free_name(name, is_taken)))
+    }
+
+    /// What may be stored of a file: only the names in an environment file, and nothing of a private key.
+    #[must_use]
+    pub fn masked_file(&self, path: &Path, text: &str) -> Option<String> {
+        if is_env_file(path) {
+            let export = if text.contains("export ") { "export " } else { "" };
+            let line = |(name, value): (String, String)| {
+                format!("{export}{name}='{}'\n", self.masked_variable(&name, value))
+            };
+            return Some(env_variables(text).ok()?.into_iter().map(line).collect());
+        }
+        // The file may have changed since the secrets were found.
+        let mut secrets = self.clone();
+        secrets.add_file(path, text);
+        let key = secret_of_file(path, text).unwrap_or_default();
+        (!has_private_key(text)).then(|| secrets.masked(&key, text, is_program(path)))
+    }
+}
+
+impl Test {
+    /// Its secrets. A stored test has references instead.
+    #[must_use]
+    pub fn secrets(&self) -> &Secrets {
+        &self.resolved.secrets
+    }
+
+    /// Finds the secrets of a stored test. One of an earlier release contains their values.
+    pub fn find_secrets(&mut self) {
+        self.resolved.secrets = Secrets::of(self);
+    }
+
+    /// The test as it is stored.
+    #[must_use]
+    pub fn masked(&self) -> Self {
+        let (mut test, secrets) = (self.clone(), self.secrets());
+        if let Some(spec) = self.spec().filter(|spec| spec.path().is_some()) {
+            let mut masked = map_strings(spec, &mut |key, text| secrets.masked(key, text, false));
+            if masked != *spec || is_compose_file(&spec.file) {
+                masked.secrets_from.get_or_insert_with(|| spec.file.clone());
+            }
+            test.spec = Some(Box::new(masked));
+        }
+        for value in test.options.values_mut() {
+            *value = secrets.masked_option(value);
+        }
+        test.upgrade_to = self.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it));
+        if (&test.options, &test.upgrade_to) != (&self.options, &self.upgrade_to) {
+            test.command = super::rerun::command(self, self.has_all_read_modes);
+        }
+        test
+    }
+
+    /// The values for the references of a stored test, and for those in `files`.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`](crate::failure::Failure::Usage), which names all that are missing.
+    pub fn secret_values(&self, files: &str) -> Result<BTreeMap<String, String>> {
+        references::resolve(&(self.to_json() + files), self.spec())
+    }
+
+    /// A stored test with the values of its references, for commands that do not start a new run.
+    pub(crate) fn unmasked(mut self) -> Result<Self> {
+        let values = self.secret_values("")?;
+        self.substitute(&values);
+        self.find_secrets();
+        Ok(self)
+    }
+
+    /// The same with the secrets of the process that stored it.
+    pub(crate) fn with_secrets(mut self, secrets: Secrets) -> Self {
+        self.substitute(&secrets.values());
+        secrets.register();
+        self.resolved.secrets = secrets;
+        self
+    }
+
+    fn substitute(&mut self, values: &Values) {
+        if let Some(spec) = &mut self.spec {
+            **spec = map_strings(spec, &mut |_, text| substituted(text, values));
+        }
+        for text in self.options.values_mut().chain(&mut self.upgrade_to) {
+            *text = substituted(text, values);
+        }
+    }
+}
+
+fn host_variables() -> Values {
+    let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
+        name.into_string().ok().zip(value.into_string().ok())
+    };
+    std::env::vars_os().filter_map(text).collect()
+}
+
+/// Replaces each string of a system. `change` also gets the key, the flag or the file name that the string belongs to.
+fn map_strings(spec: &SystemSpec, change: &mut dyn FnMut(&str, &str) -> String) -> SystemSpec {
+    let mut value = serde_json::to_value(spec).expect("a system is plain data");
+    visit("", &mut value, change);
+    SystemSpec::deserialize(&value).expect("only free text has changed")
+}
+
+fn visit(key: &str, value: &mut Value, change: &mut dyn FnMut(&str, &str) -> String) {
+    match value {
+        Value::String(text) => *text = change(key, text),
+        // The passwords of `[client]` may be numbers.
+        Value::Number(number) if key.ends_with("password") => {
+            let changed = change(key, &number.to_string());
+            if changed != number.to_string() {
+                *value = changed.into();
+            }
+        }
+        Value::Array(words) => {
+            let mut flag = None;
+            for word in words {
+                let is_flag = |it: &&str| it.starts_with('-') && !it.contains(['=', ' ', '\n']);
+                let own = word.as_str().filter(is_flag).map(str::to_owned);
+                visit(
+                    flag.as_deref().filter(|_| own.is_none()).unwrap_or(key),
+                    word,
+                    change,
+                );
+                flag = own;
+            }
+        }
+        // An included system without a file belongs to the catalog.
+        Value::Object(fields) if key != "included" || fields.contains_key("file") => {
+            let text = |key: &str| fields.get(key).and_then(Value::as_str);
+            let file = text("path").zip(text("template"));
+            let file = file.and_then(|(path, template)| secret_of_file(Path::new(path), template));
+            for (key, value) in fields {
+                visit(
+                    file.as_ref().filter(|_| key == "template").unwrap_or(key),
+                    value,
+                    change,
+                );
+            }
+        }
+        _ => {}
+    }
+}

@@ -1,0 +1,179 @@
+use std::fs;
+
+use splitbrain_drivers::secrets::redact;
+use tempfile::TempDir;
+
+use super::*;
+use crate::config::configure;
+use crate::config::options::TestOptions;
+
+const START: &str = "name = 'mine'\nread-mode = [{ name = 'any' }]\n";
+
+/// The test of the first file. Known secrets are global, so each test has its own values.
+fn configured(files: &[(&str, &str)], options: &str) -> (TempDir, Test) {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        let path = dir.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    let line = format!(
+        "splitbrain run --system {} {options}",
+        dir.path().join(files[0].0).display()
+    );
+    let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+    (dir, test)
+}
+
+fn stored(test: &Test) -> Test {
+    serde_json::from_str(&test.to_json()).unwrap()
+}
+
+#[test]
+fn a_stored_test_gets_its_secrets_from_the_original_file_or_names_them() {
+    let system = START.to_owned()
+        + r#"options.login = "kumquat-3"
+        [[process]]
+        command = ["serve", "--api-key", "kumquat-1", "amqp://app:kumquat%402@n1", "--also=kumquat@2"]
+        env = { DB_PASSWORD = "{{ login }}", KEY = "-----BEGIN PRIVATE KEY-----\nkumquat-4\n-----END PRIVATE KEY-----" }"#;
+    let (dir, test) = configured(&[("system.toml", &system)], "");
+    let json = test.to_json();
+    assert!(!json.contains("kumquat") && !has_private_key(&json), "{json}");
+    assert_eq!(
+        redact("kumquat-1 kumquat@2 kumquat-3 kumquat-4"),
+        ["[secret]"; 4].join(" ")
+    );
+    let again = stored(&test).unmasked().unwrap();
+    assert_eq!(again.spec().unwrap().processes, test.spec().unwrap().processes);
+    assert_eq!(again.to_json(), json);
+    dir.close().unwrap();
+    let error = stored(&test).unmasked().unwrap_err().to_string();
+    assert!(
+        error.contains(": API_KEY, DB_PASSWORD, PRIVATE_KEY, URL_PASSWORD, URL_PASSWORD_2\n")
+            && error.contains("export SPLITBRAIN_SECRET_API_KEY=VALUE "),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_word_or_a_name_is_masked_only_where_it_is_defined() {
+    let system = "name = 'my-shop'\nread-mode = [{ name = 'any' }]\noptions.password = 'root'\n[[process]]\n\
+        command = ['postgres']\nenv = { PGPASSWORD = 'postgres', PGUSER = 'postgres', APP_TOKEN = 'my-shop' }";
+    let (_dir, test) = configured(&[("system.toml", system)], "--option password=postgres");
+    let spec = stored(&test).spec.unwrap();
+    assert_eq!((&*spec.name, &*spec.options["password"]), ("my-shop", "root"));
+    assert_eq!(spec.processes[0].command, ["postgres"]);
+    assert_eq!(
+        Vec::from_iter(spec.processes[0].env.values()),
+        ["[secret:APP_TOKEN]", "[secret:PGPASSWORD]", "postgres"]
+    );
+    assert!(test.command.contains("--option password=postgres"));
+    assert_eq!(redact("postgres my-shop root"), "postgres my-shop root");
+}
+
+#[test]
+fn a_numeric_password_is_masked() {
+    let system = "name = 'mine'\nread-mode = [{ name = 'primary' }]\nprocess = [{ command = ['serve'] }]\n\
+        client = { driver = 'resp', port = 6379, password = 90817263 }";
+    let (_dir, test) = configured(&[("system.toml", system)], "");
+    assert!(!test.to_json().contains("90817263"));
+    assert!(
+        stored(&test)
+            .unmasked()
+            .unwrap()
+            .spec
+            .unwrap()
+            .to_toml()
+            .contains("90817263")
+    );
+}
+
+#[test]
+fn each_value_of_a_secret_option_has_its_own_reference() {
+    let system = format!("{START}command = ['serve']\noptions.hub_token = ''");
+    for (value, name) in [
+        ("lychee-1", "OPTION_HUB_TOKEN"),
+        ("lychee-2", "OPTION_HUB_TOKEN_2"),
+    ] {
+        let (_dir, test) = configured(
+            &[("system.toml", &system)],
+            &format!("--option hub_token={value}"),
+        );
+        assert!(test.command.contains(&reference(name)), "{}", test.command);
+        assert!(!format!("{} {:?}", test.to_json(), test.configuration()).contains("lychee"));
+        let line = test.command.replace('\'', "");
+        assert_eq!(
+            configure(TestOptions::from_command(&line).unwrap())
+                .unwrap()
+                .options["hub_token"],
+            value
+        );
+        assert!(references::environment().contains(&(format!("SPLITBRAIN_SECRET_{name}"), value.to_owned())));
+    }
+}
+
+#[test]
+fn the_secrets_in_the_files_of_a_system_are_found() {
+    let system = format!("{START}command = ['./start.sh']");
+    let script = ". $HERE/config/prod.env\nserve --password medlar-1 $(cat $HERE/secrets/db)";
+    let env = "# medlar-5\nexport API_TOKEN=medlar-2\nexport REGION=medlar-west";
+    let (_dir, test) = configured(
+        &[
+            ("system.toml", &system),
+            ("start.sh", script),
+            ("config/prod.env", env),
+            ("secrets/db", "medlar-3\n"),
+            (".env", "DB_PASS=\"medlar 4\""),
+        ],
+        "",
+    );
+    assert_eq!(
+        redact("medlar-1 medlar-2 medlar-3 medlar 4 medlar-west"),
+        "[secret] [secret] [secret] [secret] medlar-west"
+    );
+    let masked = |name, text| test.secrets().masked_file(Path::new(name), text).unwrap();
+    assert_eq!(
+        masked("start.sh", script),
+        script.replace("medlar-1", "[secret:PASSWORD]")
+    );
+    assert_eq!(
+        masked("prod.env", env),
+        "export API_TOKEN='[secret:API_TOKEN]'\nexport REGION='[secret:REGION]'\n"
+    );
+}
+
+#[test]
+fn a_compose_file_is_stored_without_its_secrets_and_environment_files() {
+    let compose = "
+services:
+  db:
+    image: db
+    command: [serve, '-a', '${CACHE_PW}']
+    env_file: settings
+    environment: { POSTGRES_PASSWORD: 'quince{1}' }
+    secrets: [inline, { source: mounted, target: /etc/login }]
+secrets: { inline: { environment: LOGIN }, mounted: { file: ./login.txt } }
+x-splitbrain: { read-mode: [{ name: any }] }";
+    let (_dir, test) = configured(
+        &[
+            ("compose.yaml", compose),
+            (".env", "CACHE_PW=quince-2\nLOGIN=quince-3"),
+            ("settings", "license=quince-4"),
+            ("login.txt", "quince-5\n"),
+        ],
+        "",
+    );
+    assert!(!test.to_json().contains("quince"), "{}", test.to_json());
+    assert_eq!(
+        redact("quince{1} quince-2 quince-3 quince-5"),
+        ["[secret]"; 4].join(" ")
+    );
+    let (again, original) = (
+        stored(&test).unmasked().unwrap().spec.unwrap(),
+        test.spec.unwrap(),
+    );
+    assert_eq!(
+        (again.processes, again.files),
+        (original.processes, original.files)
+    );
+}
