@@ -20,6 +20,13 @@ night=${NIGHTS:?is missing; set it to a persistent directory}/${NIGHT:?is missin
 database=$NIGHTS/nights.sqlite
 [ -e "$known_issues" ] || known_issues=
 
+# A lost volume or a mistyped path would otherwise look like a first night without bugs.
+if [ "$step" != run ] && [ ! -e "$database" ]; then
+    echo "error: $database, which has the known bugs, does not exist; restore it, or correct NIGHTS." \
+        "Before the first night, create it as an empty file" >&2
+    exit 2
+fi
+
 merge() {
     splitbrain campaign merge "$1" -o "$database" --keep-days "$keep_days" --fail-on violation \
         ${known_issues:+--known-issues "$known_issues"}
@@ -29,10 +36,12 @@ merge() {
 report() {
     label=$1
     shift
-    merge "$NIGHTS/$label" || code=${code:-$?}
+    merged=
+    merge "$NIGHTS/$label" && merged=true || code=${code:-$?}
     splitbrain campaign status "$database" --night "$label" --fail-on violation \
         ${known_issues:+--known-issues "$known_issues"} "$@" || code=${code:-$?}
-    rm -f "$NIGHTS/$label/unreported"
+    # Results that are not in the database stay unreported, so that the next nightly run merges them.
+    [ -z "$merged" ] || rm -f "$NIGHTS/$label/unreported"
 }
 
 # The labels of earlier nightly runs whose `report` step never ran. Nobody has seen their bugs.

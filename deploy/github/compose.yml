@@ -20,7 +20,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/splitbrain
         with:
           repository: ${{ vars.SPLITBRAIN_GIT }}
@@ -30,8 +30,9 @@ jobs:
         run: docker compose build
       - name: Test
         run: splitbrain run "$COMPOSE_FILE" --nemesis partition,kill,pause --junit store/junit.xml
-      - uses: actions/upload-artifact@v4
+      # upload-artifact rejects sockets and names with a colon, which nodes create. A killed run may contain secrets.
+      - if: failure()
+        run: tar -czSf runs.tar.gz --exclude-tag-all=secrets-not-masked store
+      - uses: actions/upload-artifact@v7
         if: failure()
-        with:
-          name: runs
-          path: store
+        with: { path: runs.tar.gz, archive: false }

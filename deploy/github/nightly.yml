@@ -1,6 +1,6 @@
 # A nightly campaign on GitHub Actions: build and plan once, run the shards in a matrix, and report.
-# Copy this file to .github/workflows/, and action/action.yml to .github/actions/splitbrain/.
-# The artifact `nights` has the dashboard, campaign.html, and the runs that it links to.
+# Copy this file to .github/workflows/, and the files in action/ to .github/actions/splitbrain/.
+# The artifact nights.tar.gz has the dashboard, campaign.html, and the runs that it links to.
 #
 # Set the repository variable SPLITBRAIN_GIT to the URL of Splitbrain's Git repository, and SPLITBRAIN_VERSION to the
 # tag or full commit ID to install. Without the latter, the workflow installs the newest release.
@@ -10,6 +10,10 @@ on:
   schedule:
     - cron: "17 1 * * *"
   workflow_dispatch:
+    inputs:
+      new-database:
+        description: Start without the known bugs if their draft release is missing
+        type: boolean
 
 permissions:
   contents: read
@@ -22,6 +26,8 @@ env:
   BUILD_OUTPUT: build
   BUILD_LABEL: ${{ github.sha }}
   NIGHTS: nights
+  # The draft release that keeps the database, the corpus and the runs. Each campaign needs its own.
+  STATE: splitbrain-nights
   # The number of entries in the matrix of the job `run`.
   SHARDS: 8
 
@@ -29,11 +35,19 @@ jobs:
   plan:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # For the draft release. Only the steps that restore and save it get the token.
+    permissions: { contents: write }
     outputs:
       night: ${{ steps.plan.outputs.night }}
       splitbrain: ${{ steps.splitbrain.outputs.version }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - name: Restore the known bugs
+        run: bash .github/actions/splitbrain/state.sh restore
+        env:
+          GH_TOKEN: ${{ github.token }}
+          NEW_DATABASE: ${{ inputs.new-database }}
       - uses: ./.github/actions/splitbrain
         id: splitbrain
         with:
@@ -41,24 +55,23 @@ jobs:
           version: ${{ vars.SPLITBRAIN_VERSION }}
       - name: Build the system
         run: sh -ec "$BUILD_COMMAND"
-      # The cache carries the database, the corpus and the runs to the next nightly run. Each entry needs a new key.
-      - uses: actions/cache@v4
-        with:
-          path: nights
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-plan
-          restore-keys: nights-
       - name: Plan
         id: plan
         # Artifacts lose permissions, modification times and symbolic links, so the jobs exchange tar files.
         run: |
-          [ -e nights ] || echo '::warning::The cache has no earlier results, so all bugs count as new.'
           NIGHT=$(date -u +%F.%H%M)
           echo "night=$NIGHT" >>"$GITHUB_OUTPUT"
           NIGHT=$NIGHT sh deploy/campaign.sh plan
           mkdir -p nights/corpus
           # shellcheck disable=SC2086
           tar -cf plan.tar $BUILD_OUTPUT "nights/$NIGHT" nights/corpus
-      - uses: actions/upload-artifact@v4
+      # The dashboard then shows the units as not run, even if no other job starts.
+      - name: Save the plan
+        run: bash .github/actions/splitbrain/state.sh save
+        env:
+          GH_TOKEN: ${{ github.token }}
+          DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
+      - uses: actions/upload-artifact@v7
         with: { name: plan, path: plan.tar, retention-days: 3, overwrite: true }
 
   run:
@@ -74,15 +87,16 @@ jobs:
       SPLITBRAIN_PARTITION_INDEX: ${{ strategy.job-index }}
       SPLITBRAIN_PARTITION_COUNT: ${{ strategy.job-total }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
       - uses: ./.github/actions/splitbrain
         with:
           repository: ${{ vars.SPLITBRAIN_GIT }}
           version: ${{ needs.plan.outputs.splitbrain }}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: { name: plan }
       # A job that is run again resumes from the results of its earlier attempt.
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: shard-${{ env.NIGHT }}-${{ strategy.job-index }}
           merge-multiple: true
@@ -99,8 +113,8 @@ jobs:
           sh deploy/campaign.sh run || test -e "nights/$NIGHT/campaign.html"
       - name: Archive the results
         if: always() && steps.prepare.outcome == 'success'
-        run: tar -cf shard.tar nights
-      - uses: actions/upload-artifact@v4
+        run: tar -cSf shard.tar --exclude-tag-all=secrets-not-masked nights
+      - uses: actions/upload-artifact@v7
         if: always() && steps.prepare.outcome == 'success'
         with:
           name: shard-${{ env.NIGHT }}-${{ strategy.job-index }}
@@ -114,24 +128,24 @@ jobs:
     if: always() && needs.plan.result == 'success'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    permissions: { contents: write }
     env:
       NIGHT: ${{ needs.plan.outputs.night }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
       - uses: ./.github/actions/splitbrain
         with:
           repository: ${{ vars.SPLITBRAIN_GIT }}
           version: ${{ needs.plan.outputs.splitbrain }}
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: shard-${{ env.NIGHT }}-*
           path: .shards
-      - uses: actions/cache/restore@v4
-        with:
-          path: nights
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-report
-          restore-keys: nights-
-          fail-on-cache-miss: true
+      - name: Restore the known bugs
+        run: bash .github/actions/splitbrain/state.sh restore
+        env:
+          GH_TOKEN: ${{ github.token }}
       - name: Combine the shards
         id: combine
         # Every shard has a copy of the corpus, so the newest version of each file is kept. The links named `latest`
@@ -145,11 +159,13 @@ jobs:
       - name: Report
         run: sh deploy/campaign.sh report --step-summary "$GITHUB_STEP_SUMMARY"
       # Save the results even if the gate fails, so that the next nightly run replays the new bugs.
-      - uses: actions/cache/save@v4
+      - name: Save the known bugs
         if: always() && steps.combine.outcome == 'success'
-        with:
-          path: nights
-          key: nights-${{ github.run_id }}-${{ github.run_attempt }}-report
-      - uses: actions/upload-artifact@v4
+        run: bash .github/actions/splitbrain/state.sh save
+        env:
+          GH_TOKEN: ${{ github.token }}
+          DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
+      # upload-artifact rejects sockets and names with a colon, which nodes create, so it gets an archive.
+      - uses: actions/upload-artifact@v7
         if: always() && steps.combine.outcome == 'success'
-        with: { name: nights, path: nights, retention-days: 14, overwrite: true }
+        with: { name: nights.tar.gz, path: nights.tar.gz, archive: false, retention-days: 14, overwrite: true }

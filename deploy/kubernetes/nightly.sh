@@ -3,6 +3,7 @@
 # podman, kubectl and a volume claim named splitbrain-nights. It exits with 1 if the gate fails.
 #
 # Usage: nightly.sh REPOSITORY, such as registry.example/my-system-tests
+#        nightly.sh init, once before the first night, which creates the database
 set -eu
 
 night=$(date -u +%F.%H%M)
@@ -22,6 +23,11 @@ job() {
     kubectl logs --selector "job-name=$name" --tail=100 || true
     case $state in *Failed*) return 1 ;; esac
 }
+
+if [ "$1" = init ]; then
+    job init docker.io/library/busybox 1 'touch /nights/nights.sqlite'
+    exit
+fi
 
 # If the image cannot be built, the previous night's result must not look current.
 job clear docker.io/library/busybox 1 'rm -f /nights/campaign.html /nights/campaign.json /nights/junit.xml'

@@ -78,7 +78,7 @@ runs:
         echo "version=$commit" >>"$GITHUB_OUTPUT"
         echo "key=setup-splitbrain-$commit-$(uname -m)-$(getconf GNU_LIBC_VERSION | tr ' ' -)" >>"$GITHUB_OUTPUT"
 
-    - uses: actions/cache/restore@v4
+    - uses: actions/cache/restore@v6
       id: cache
       if: steps.find.outputs.key != ''
       with:
@@ -94,7 +94,7 @@ runs:
         cargo install --locked --path harness --root "$RUNNER_TEMP/splitbrain"
 
     # actions/cache would save the build only if the job passes, which it does not while a bug is open.
-    - uses: actions/cache/save@v4
+    - uses: actions/cache/save@v6
       if: steps.build.outcome == 'success'
       with:
         path: ${{ runner.temp }}/splitbrain

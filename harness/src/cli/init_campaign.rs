@@ -15,9 +15,17 @@ const SYSTEM: &str = "system.toml";
 const CAMPAIGN: &str = "campaign.toml";
 const WORKFLOW: &str = ".github/workflows/splitbrain.yml";
 const WORKFLOW_TEXT: &str = include_str!("../../manual/deploy/github/splitbrain.yml");
-/// The action with which the workflow installs Splitbrain. Several workflows can share it.
-const ACTION: &str = ".github/actions/splitbrain/action.yml";
-const ACTION_TEXT: &str = include_str!("../../manual/deploy/github/action/action.yml");
+/// The files with which the workflow installs Splitbrain and keeps its state. Several workflows can share them.
+const ACTION: [(&str, &str); 2] = [
+    (
+        ".github/actions/splitbrain/action.yml",
+        include_str!("../../manual/deploy/github/action/action.yml"),
+    ),
+    (
+        ".github/actions/splitbrain/state.sh",
+        include_str!("../../manual/deploy/github/action/state.sh"),
+    ),
+];
 
 /// Writes one of the [`TEMPLATES`]. A `file` that is an existing system file names the system.
 pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) -> Result<Exit> {
@@ -51,10 +59,9 @@ pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) ->
     };
     let (text, next) = if is_workflow {
         CampaignFile::open(Path::new(&subject), None)?;
-        let action = Path::new(ACTION);
-        if !action.exists() {
-            create(action, ACTION_TEXT).map_err(|error| Failure::not_writable(action, &error))?;
-            output::print(&format!("wrote {ACTION}\n"));
+        for (name, text) in ACTION.into_iter().filter(|(name, _)| !Path::new(name).exists()) {
+            create(Path::new(name), text).map_err(|error| Failure::not_writable(Path::new(name), &error))?;
+            output::print(&format!("wrote {name}\n"));
         }
         // A JSON string is also a YAML string.
         let text = WORKFLOW_TEXT.replace(

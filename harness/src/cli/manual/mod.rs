@@ -18,6 +18,7 @@ pub(super) const FILES: &[(&str, &[u8])] = embed! {
     "deploy/README.md"
     "deploy/campaign.sh"
     "deploy/github/action/action.yml"
+    "deploy/github/action/state.sh"
     "deploy/github/compose.yml"
     "deploy/github/nightly.yml"
     "deploy/github/splitbrain.yml"

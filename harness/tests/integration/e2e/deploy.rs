@@ -93,12 +93,70 @@ fn a_night_whose_last_step_never_ran_fails_the_next_report_once() {
     let script = r#"
         chmod +x splitbrain
         export PATH="$PWD:$PATH" NIGHTS=nights
+        mkdir nights && touch nights/nights.sqlite
         NIGHT=first sh "$REPOSITORY/deploy/campaign.sh" plan
         for night in second third; do
             NIGHT=$night sh "$REPOSITORY/deploy/campaign.sh" plan
             NIGHT=$night sh "$REPOSITORY/deploy/campaign.sh" report && echo "$night passed" || echo "$night failed"
         done"#;
     assert_contains(&shell(&workspace, script), &["second failed", "third passed"]);
+}
+
+#[test]
+fn a_night_without_the_database_fails_and_creates_nothing() {
+    let script = r#"
+        for step in plan report; do
+            NIGHTS=nights NIGHT=2027-01-31 sh "$REPOSITORY/deploy/campaign.sh" $step || echo "$step exits with $?"
+        done
+        test ! -e nights"#;
+    let parts = [
+        "plan exits with 2",
+        "report exits with 2",
+        "nights.sqlite, which has the known bugs, does not exist",
+    ];
+    assert_contains(&shell(&Workspace::new(), script), &parts);
+}
+
+#[test]
+#[ignore = "needs jq; run make test-systems"]
+fn the_state_on_github_is_never_replaced_by_an_empty_or_older_one() {
+    let script = r#"
+        export PATH="$REPOSITORY/harness/tests/programs/recipes:$PATH" RELEASES=$PWD/releases RUNNER_TEMP=$PWD STATE=state
+        export GITHUB_REPOSITORY=me/store GITHUB_EVENT_NAME=schedule GITHUB_RUN_NUMBER=2
+        # Usage: state JOB COMMAND [VARIABLE=VALUE...]
+        state() (mkdir -p "$1" && cd "$1" && command=$2 && shift 2 && env "$@" bash "$REPOSITORY/deploy/github/action/state.sh" "$command")
+        refuses() { message=$1 && shift && ! state "$@" 2>error && grep "$message" error; }
+
+        refuses 'missing or empty' first restore
+        state first restore GITHUB_RUN_NUMBER=1
+        state slow restore
+        echo bug >first/nights/nights.sqlite
+        mkdir first/nights/killed
+        touch first/nights/localhost:4321 first/nights/killed/secrets-not-masked
+        refuses 'was not saved' first save GH_FAILS=upload
+        state first save
+        refuses 'has changed since' slow save
+
+        refuses 'did not list' outage restore GH_FAILS=api NEW_DATABASE=true
+        refuses 'cannot be restored' outage restore GH_FAILS=download
+        refuses 'nothing is saved' outage save
+
+        state branch restore
+        echo fixed >branch/nights/nights.sqlite
+        state branch save GITHUB_EVENT_NAME=workflow_dispatch GITHUB_REF=refs/heads/fix DEFAULT_BRANCH=main
+
+        state second restore NEW_DATABASE=true
+        grep -x bug second/nights/nights.sqlite
+        test -e second/nights/localhost:4321 -a ! -e second/nights/killed
+        state second save
+        test "$(ls releases/state | xargs)" = 'nights-2.tar.gz nights-3.tar.gz'
+
+        touch releases/state.published
+        refuses 'is published' second save
+        rm -r releases
+        refuses 'missing or empty' third restore
+        state third restore NEW_DATABASE=true"#;
+    shell(&Workspace::new(), script);
 }
 
 /// Runs a recipe for two consecutive nights and a failed one. The program has the assertions.

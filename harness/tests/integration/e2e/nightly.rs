@@ -291,6 +291,7 @@ fn init_writes_the_campaign_that_a_system_gets_and_overwrites_nothing() {
         &workspace.read(".github/actions/splitbrain/action.yml"),
         &["using: composite"],
     );
+    assert!(workspace.path(".github/actions/splitbrain/state.sh").is_file());
     workspace.expect("init github", 2);
     assert_contains(
         &workspace.expect("campaign nightly store.toml --budget 10s", 2),

@@ -10,7 +10,7 @@ import yaml
 
 
 class Workflow:
-    """One run of the workflow. The cache in `root` is shared with the other runs."""
+    """One run of the workflow. The cache and the releases in `root` are shared with the other runs."""
 
     def __init__(self, repository: Path, upstream: Path, root: Path, run_id: int) -> None:
         self.definition = yaml.safe_load((repository / "deploy/github/nightly.yml").read_text())
@@ -20,6 +20,10 @@ class Workflow:
         self.temp = root / "temp"
         self.context = {"github.sha": commit, "github.run_id": run_id, "runner.temp": self.temp}
         self.context |= {"vars.SPLITBRAIN_GIT": upstream.as_uri(), "vars.SPLITBRAIN_VERSION": ""}
+        self.context |= {"github.token": "token", "github.event.repository.default_branch": "main"}
+        self.context |= {"inputs.new-database": ""}
+        self.env = {"GITHUB_REPOSITORY": "me/store", "GITHUB_EVENT_NAME": "schedule", "GITHUB_RUN_NUMBER": str(run_id)}
+        self.env |= {"RUNNER_TEMP": str(self.temp), "RELEASES": str(root / "releases")}
 
     def expand(self, values: dict) -> dict[str, str]:
         return {
@@ -50,17 +54,14 @@ class Workflow:
         self.context |= {"github.run_attempt": self.attempt, "strategy.job-index": index, "strategy.job-total": total}
         env = self.expand(self.definition["env"] | job.get("env", {}))
         self.context |= {f"env.{key}": value for key, value in env.items()}
-        caches = []
-        has_failed = not self.steps(job["steps"], os.environ | env | {"RUNNER_TEMP": str(self.temp)}, caches)
+        has_failed = not self.steps(job["steps"], os.environ | env | self.env)
         self.context[f"needs.{name}.result"] = "failure" if has_failed else "success"
         if not has_failed:
-            for inputs in caches:
-                self.action({"uses": "actions/cache/save@v4", "with": inputs}, [])
             outputs = self.expand(job.get("outputs", {}))
             self.context |= {f"needs.{name}.outputs.{key}": value for key, value in outputs.items()}
         return not has_failed
 
-    def steps(self, steps: list[dict], env: dict[str, str], caches: list[dict[str, str]]) -> bool:
+    def steps(self, steps: list[dict], env: dict[str, str]) -> bool:
         has_failed = False
         for step in steps:
             if not self.holds(step.get("if"), has_failed):
@@ -68,18 +69,18 @@ class Workflow:
             elif "run" in step:
                 outcome = self.shell(step, env)
             elif step["uses"].startswith("./"):
-                outcome = self.composite(step, env, caches)
+                outcome = self.composite(step, env)
             else:
                 outcome = "success"
-                self.action(step, caches)
+                self.action(step)
             self.context[f"steps.{step.get('id')}.outcome"] = outcome
             has_failed |= outcome == "failure"
         return not has_failed
 
-    def composite(self, step: dict, env: dict[str, str], caches: list[dict[str, str]]) -> str:
+    def composite(self, step: dict, env: dict[str, str]) -> str:
         action = yaml.safe_load((self.workspace / step["uses"] / "action.yml").read_text())
         self.context |= {f"inputs.{key}": value for key, value in self.expand(step["with"]).items()}
-        if not self.steps(action["runs"]["steps"], env, caches):
+        if not self.steps(action["runs"]["steps"], env):
             return "failure"
         outputs = {f"steps.{step.get('id')}.outputs.{key}": it["value"] for key, it in action["outputs"].items()}
         self.context |= self.expand(outputs)
@@ -98,32 +99,27 @@ class Workflow:
             self.context[f"steps.{step['id']}.outputs.{key}"] = value
         return "failure" if code else "success"
 
-    def action(self, step: dict, caches: list[dict[str, str]]) -> None:
+    def action(self, step: dict) -> None:
         action, inputs = step["uses"], self.expand(step.get("with", {}))
         path = self.workspace / inputs.get("path", "")
         match action:
-            case "actions/checkout@v4":
+            case "actions/checkout@v7":
                 subprocess.check_call(["git", "clone", "-q", self.repository, path])
-            case "actions/upload-artifact@v4":
+            case "actions/upload-artifact@v7":
                 artifact = self.artifacts / inputs["name"]
                 shutil.rmtree(artifact, ignore_errors=True)
                 copy_contents(path, artifact)
-            case "actions/download-artifact@v4" if "name" in inputs:
+            case "actions/download-artifact@v8" if "name" in inputs:
                 copy_contents(self.artifacts / inputs["name"], path)
-            case "actions/download-artifact@v4":
+            case "actions/download-artifact@v8":
                 for artifact in self.artifacts.glob(inputs["pattern"]):
                     copy_contents(artifact, path if "merge-multiple" in inputs else path / artifact.name)
-            case "actions/cache@v4" | "actions/cache/restore@v4":
-                prefix = inputs.get("restore-keys", inputs["key"])
-                entries = sorted(self.root.glob(f"{prefix}*.tar"), key=os.path.getmtime)
-                assert entries or "fail-on-cache-miss" not in inputs
-                if entries:
-                    subprocess.check_call(["tar", "-xf", entries[-1]], cwd=path.parent)
-                    is_exact = entries[-1].stem == inputs["key"]
-                    self.context[f"steps.{step.get('id')}.outputs.cache-hit"] = str(is_exact).lower()
-                if action == "actions/cache@v4":
-                    caches.append(inputs)
-            case "actions/cache/save@v4":
+            case "actions/cache/restore@v6":
+                entry = self.root / f"{inputs['key']}.tar"
+                if entry.exists():
+                    subprocess.check_call(["tar", "-xf", entry], cwd=path.parent)
+                    self.context[f"steps.{step.get('id')}.outputs.cache-hit"] = "true"
+            case "actions/cache/save@v6":
                 entry = self.root / f"{inputs['key']}.tar"
                 assert not entry.exists(), f"cache entries are immutable; {inputs['key']} needs another key"
                 subprocess.check_call(["tar", "-cf", entry, path.name], cwd=path.parent)

@@ -34,7 +34,7 @@ def run_index(spec: dict, index: int) -> bool:
     assert rule["action"] == "FailIndex"
 
     def mounted(text: str) -> str:
-        return text.replace(mount["mountPath"], str(VOLUME))
+        return re.sub(rf"(?<!\S){mount['mountPath']}", str(VOLUME), text)
 
     env = {variable["name"]: mounted(variable["value"]) for variable in container["env"]}
     env |= {"PATH": os.environ["PATH"], "JOB_COMPLETION_INDEX": str(index)}

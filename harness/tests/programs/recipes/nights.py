@@ -104,10 +104,14 @@ def run_github(number: int) -> tuple[bool, Path]:
         CRASH.unlink()
         workflow.attempt += 1
         assert workflow.job("run", 0, 3)
-    return workflow.job("report"), workflow.artifacts / "nights"
+    passed = workflow.job("report")
+    sh("tar -xzf nights.tar.gz/nights.tar.gz", workflow.artifacts)
+    return passed, workflow.artifacts / "nights"
 
 
 def run_kubernetes(number: int) -> tuple[bool, Path]:
+    if number == 1:
+        sh("sh deploy/kubernetes/nightly.sh init")
     code = subprocess.call(["sh", "deploy/kubernetes/nightly.sh", "registry.example/store"], cwd=REPOSITORY)
     if number == 1:
         assert (ROOT / "restarts").exists(), "exit code 4 must restart the pod"
@@ -119,6 +123,7 @@ def run_kubernetes(number: int) -> tuple[bool, Path]:
 def run_slurm(number: int) -> tuple[bool, Path]:
     cluster = ROOT / f"cluster-{number}"
     cluster.mkdir()
+    sh("mkdir -p nights && touch nights/nights.sqlite", ROOT)
     script = 'cd "$1"; NIGHTS=$2/nights sh deploy/slurm/nightly.sh; echo $? >"$2/code"'
     subprocess.check_call([PROGRAMS / "with-slurm", "sh", "-c", script, "sh", REPOSITORY, ROOT], cwd=cluster)
     return (ROOT / "code").read_text() == "0\n", ROOT / "nights"
@@ -160,6 +165,7 @@ def main(recipe: str) -> None:
     os.environ.update(PATH=f"{ROOT / 'bin'}:{os.environ['PATH']}", SHARDS="2")
     if recipe == "github":
         install("sudo", "")
+        (ROOT / "bin/gh").symlink_to(PROGRAMS / "recipes/gh")
         install("cargo", f"cd '{ROOT}'; echo built >>builds; install -D bin/wrapper \"$6/bin/splitbrain\"")
         install("wrapper", 'exec "$BINARY" "$@"')
         sh(f"git init -q upstream; cd upstream; {COMMIT}", ROOT)
