@@ -15,6 +15,9 @@ use crate::secrets::redact;
 /// The error of a call whose client failed, as opposed to the server. It ends the run with an error.
 pub const CLIENT_FAILED: ErrorCode = ErrorCode(u16::MAX - 4);
 
+/// Marks a response beyond the size limit. Its outcome is unknown.
+pub(crate) const TOO_LARGE: ErrorCode = ErrorCode(u16::MAX - 5);
+
 /// One request and its time limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<'a> {
@@ -101,6 +104,12 @@ impl Completion {
     #[must_use]
     pub fn is_client_failure(&self) -> bool {
         self.is_unreadable && self.error == Some(CLIENT_FAILED)
+    }
+
+    /// Whether the node responded, but with more than a driver accepts.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        self.reply.is_none() && self.error == Some(TOO_LARGE)
     }
 
     /// The completion of a call with this response.

@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use http_body_util::LengthLimitError;
 use splitbrain_consensus::{NodeId, Version};
 use splitbrain_service::forms;
 use splitbrain_service::objects::{Content, Step};
-use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
+use splitbrain_service::wire::{ErrorCode, LineTooLong, Reply, ReplyBody, RequestBody, Served};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::call::{Call, Completion};
+use crate::call::{Call, Completion, TOO_LARGE};
 use crate::connector::{Connector, rejection};
 use crate::driver::Connection;
 use crate::key_access::KeyAccess;
@@ -80,9 +81,23 @@ pub(crate) fn malformed(text: impl Into<String>) -> RequestError {
     (MALFORMED, text.into())
 }
 
+pub(crate) fn too_large() -> RequestError {
+    let text = format!(
+        "a response exceeds Splitbrain's limit of {} MiB",
+        RESPONSE_BYTES_MAX >> 20
+    );
+    (TOO_LARGE, text)
+}
+
+/// Whether reading failed at the size limit of a line.
+pub(crate) fn is_too_long(error: &io::Error) -> bool {
+    error.get_ref().is_some_and(|cause| cause.is::<LineTooLong>())
+}
+
 /// Whether reading failed because a response is invalid. TLS reports a corrupted record as invalid data too.
 pub(crate) fn is_malformed(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::InvalidData
+        && !is_too_long(error)
         && !error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>())
 }
 
@@ -96,6 +111,7 @@ pub(crate) fn connection_failed(error: io::Error) -> RequestError {
 pub(crate) fn failure(error: &(dyn std::error::Error + 'static)) -> RequestError {
     match rejection(error) {
         Some(text) => (UNAUTHORIZED, text),
+        None if error.is::<LengthLimitError>() => too_large(),
         None => (ErrorCode::CRASH, format!("the connection failed: {error}")),
     }
 }

@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::stderr::Stderr;
 use crate::call::{CLIENT_FAILED, Call, Completion};
-use crate::client::{MALFORMED, RESPONSE_BYTES_MAX};
+use crate::client::{MALFORMED, RESPONSE_BYTES_MAX, is_too_long, too_large};
 use crate::driver::{Connection, Driver, Endpoint, LateResponse, not_configured};
 use crate::json_lines::late::{LateLines, request_type};
 use crate::json_lines::{self, decode_response};
@@ -374,6 +374,11 @@ impl Connection for Lease {
         }
         let error = match result {
             Ok(completion) => return completion,
+            Err(error) if is_too_long(&error) => {
+                self.process = None;
+                let (code, text) = too_large();
+                return call.error(code, text);
+            }
             Err(error) => self.pool.failure(process, &error).await,
         };
         let completion = call.error(process.failure_code, error);

@@ -87,6 +87,11 @@ impl Response {
         (200..300).contains(&self.status)
     }
 
+    /// Whether the server has processed the request. 202 means that it may or may not do so later (RFC 9110, section 15.3.3).
+    pub(crate) fn is_complete(&self) -> bool {
+        self.is_success() && self.status != 202
+    }
+
     /// Whether anything but the end of the connection delimits the body.
     pub(crate) fn has_length(&self) -> bool {
         self.status == 204

@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use self::late::{LateLines, request_type};
 use crate::call::{Call, Completion};
-use crate::client::is_malformed;
+use crate::client::{RESPONSE_BYTES_MAX, is_malformed, is_too_long, too_large};
 use crate::connector::{Connector, rejected};
 use crate::driver::{Action, Connection, Driver, Endpoint, LateResponse};
 use crate::late::linger;
@@ -28,9 +28,6 @@ use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::stream::Stream;
 use crate::transcript;
-
-/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
@@ -347,6 +344,7 @@ impl Connection for ClientConn {
                     (self.usable, self.timed_out) = (true, Some(request_type(&call.body)));
                     Err((ErrorCode::TIMEOUT, "no response before the timeout".to_owned()))
                 }
+                Ok(Err(error)) if is_too_long(&error) => Err(too_large()),
                 Ok(Err(error)) => {
                     is_unreadable = is_malformed(&error);
                     let text = match is_unreadable {

@@ -10,6 +10,7 @@ use splitbrain_service::objects::{Content, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, ReplyBody};
 use tokio::time::Instant;
 
+use crate::call::TOO_LARGE;
 use crate::client::{MALFORMED, UNAUTHORIZED, malformed};
 
 /// Why a request failed. The code determines whether it may have taken effect.
@@ -18,7 +19,7 @@ pub(crate) type RequestError = (ErrorCode, String);
 /// Makes an error definite, for an operation that has sent only reads and so cannot have taken effect.
 pub(crate) fn without_effect((code, text): RequestError) -> RequestError {
     match code {
-        MALFORMED | UNAUTHORIZED => (code, text),
+        MALFORMED | UNAUTHORIZED | TOO_LARGE => (code, text),
         _ => (ErrorCode::TEMPORARILY_UNAVAILABLE, text),
     }
 }

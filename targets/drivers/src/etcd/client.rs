@@ -19,15 +19,12 @@ use super::gateway::{self, EXPIRED, GatewayResponse, Post};
 use super::lease::KEEP_ALIVE;
 use super::watch::Watch;
 use crate::call::{Call, Completion};
-use crate::client::{UNAUTHORIZED, failure, malformed, no_status};
+use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, failure, malformed, no_status};
 use crate::driver::{Connection, Endpoint};
 use crate::http_client::{check_tls, open};
 use crate::optimistic::{RequestError, without_effect};
 use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
-
-/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
-pub(super) const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 /// A connection to one member.
 #[derive(Debug)]

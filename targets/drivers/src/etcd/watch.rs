@@ -14,10 +14,10 @@ use splitbrain_service::wire::{ErrorCode, LineBuffer, ReplyBody};
 use tokio::time::{Instant, timeout_at};
 
 use super::access::Access;
-use super::client::{EtcdConn, RESPONSE_BYTES_MAX, reply};
+use super::client::{EtcdConn, reply};
 use super::gateway::{Header, KeyValue, Post, number, text};
 use super::namespace::Namespace;
-use crate::client::malformed;
+use crate::client::{RESPONSE_BYTES_MAX, malformed, too_large};
 use crate::http_client::open;
 use crate::optimistic::RequestError;
 
@@ -188,7 +188,7 @@ impl Watch {
         loop {
             let was_empty = events.is_empty();
             while let Some(line) = self.received.next_line() {
-                let mut response = parse(&access.namespace, line.map_err(failed)?)?;
+                let mut response = parse(&access.namespace, line.map_err(|_| too_large())?)?;
                 for event in &mut response.events {
                     event.kv.strip(access.padding);
                 }

@@ -170,7 +170,7 @@ impl DeclaredClient {
             });
         }
         match matches_ok {
-            None if received.response.is_success() && !received.looks_like_error() => Ok(Some(received)),
+            None if received.response.is_complete() && !received.looks_like_error() => Ok(Some(received)),
             Some(true) => Ok(Some(received)),
             _ if received.response.is_success() => Err((
                 ErrorCode::CRASH,

@@ -266,14 +266,14 @@ impl Condition {
     }
 
     /// The same for a condition that describes a result. An error page satisfies many of those by accident, such as
-    /// `'error' not in body`, so an expression must test the status itself to hold for any but a 2xx response.
+    /// `'error' not in body`, so an expression must test the status itself to hold for an error or for 202.
     pub(crate) fn holds_for_result(&self, received: &Received) -> bool {
         let tests_status = |text: &str| {
             let is_part_of_name = |c: char| c.is_alphanumeric() || "_.'\"".contains(c);
             text.split(|c| !is_part_of_name(c)).any(|word| word == "status")
         };
         self.holds_with(received, |text| {
-            received.response.is_success() || tests_status(text)
+            received.response.is_complete() || tests_status(text)
         })
     }
 

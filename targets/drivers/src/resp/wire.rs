@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use tokio::io::AsyncReadExt as _;
 
-use crate::client::{RESPONSE_BYTES_MAX, connection_failed, dial, malformed};
+use crate::client::{RESPONSE_BYTES_MAX, connection_failed, dial, malformed, too_large};
 use crate::connector::Connector;
 use crate::optimistic::RequestError;
 use crate::stream::Stream;
@@ -158,7 +158,8 @@ impl Link {
                     return Ok(frame);
                 }
                 Err(ParseError::Incomplete) if self.received.len() <= RESPONSE_BYTES_MAX => {}
-                Err(_) => {
+                Err(ParseError::Incomplete) => return Err(too_large()),
+                Err(ParseError::Invalid) => {
                     return Err(malformed(format!(
                         "{} responded `{}`, which is not RESP; check `driver` and `port`",
                         self.addr,

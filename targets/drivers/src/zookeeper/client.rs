@@ -21,14 +21,12 @@ use super::jute::{
 use super::status::epoch;
 use super::{Access, QUORUM, SESSION_TIMEOUT_MS, SYNC_LOCAL};
 use crate::call::{Call, Completion};
-use crate::client::{UNAUTHORIZED, is_malformed, malformed};
+use crate::client::{RESPONSE_BYTES_MAX, UNAUTHORIZED, malformed, too_large};
 use crate::driver::{Connection, Endpoint};
 use crate::optimistic::{RequestError, without_effect};
 use crate::stream::Stream;
 use crate::transcript::excerpt;
 
-/// The size limit of a response. A register's is a few hundred bytes, but a set's can be large.
-const RESPONSE_BYTES_MAX: i32 = 16 << 20;
 /// The number of attempts for a write that races with another client's first write of the same register.
 const CREATE_TRIES: usize = 3;
 
@@ -318,23 +316,20 @@ impl ZooKeeperConn {
     }
 
     async fn receive(&mut self) -> Result<Vec<u8>, RequestError> {
+        let failed = |error| indeterminate(format!("the connection failed: {error}"));
         let received = async {
-            let length = self.stream.read_i32().await?;
-            if !(0..=RESPONSE_BYTES_MAX).contains(&length) {
-                let text = format!("invalid response length: {length} bytes");
-                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-            }
-            let mut frame = vec![0; length.unsigned_abs() as usize];
-            self.stream.read_exact(&mut frame).await?;
+            let length = self.stream.read_i32().await.map_err(failed)?;
+            let mut frame = match usize::try_from(length) {
+                Ok(length @ ..=RESPONSE_BYTES_MAX) => vec![0; length],
+                Ok(_) => return Err(too_large()),
+                Err(_) => return Err(malformed(format!("invalid response length: {length} bytes"))),
+            };
+            self.stream.read_exact(&mut frame).await.map_err(failed)?;
             Ok(frame)
         };
-        match timeout_at(self.deadline, received).await {
-            Ok(Err(error)) if is_malformed(&error) => Err(malformed(error.to_string())),
-            Ok(received) => {
-                received.map_err(|error| indeterminate(format!("the connection failed: {error}")))
-            }
-            Err(_) => Err(timed_out()),
-        }
+        timeout_at(self.deadline, received)
+            .await
+            .unwrap_or_else(|_| Err(timed_out()))
     }
 }
 
