@@ -18,6 +18,8 @@ const AMOUNTS_MIN: usize = 3;
 const ATTEMPTS: [(usize, usize); 3] = [(24, 1), (48, 2), (200, 3)];
 /// More of them are tried only if no configuration would be left, up to this many.
 const DEPTH_MAX: usize = 5;
+/// The additions of an outage can take effect together. They are looked up among the commonest amount and this many latest ones.
+const RECENT_AMOUNTS: usize = 4;
 /// The subsets of this many concurrent additions are tried.
 const SUBSET_ADDS_MAX: usize = 8;
 /// An attempt ends after this many lookups for each op and unit of width.
@@ -236,6 +238,7 @@ impl Beam<'_> {
                 let mut amounts = Vec::new();
                 if (0..=depth)
                     .any(|depth| self.decompose(count.wrapping_sub(*sum), depth, &start.used, &mut amounts))
+                    || depth > 1 && self.decompose_outage(count.wrapping_sub(*sum), &start.used, &mut amounts)
                 {
                     let (pending, cost) = (start.pending & !adds & !reads, start.cost + amounts.len() as u32);
                     steps.push(Step {
@@ -276,6 +279,45 @@ impl Beam<'_> {
             }
         }
         false
+    }
+
+    /// The same for any number of additions with the amounts of a recent outage.
+    fn decompose_outage(&mut self, difference: i64, used: &[u32], chosen: &mut Vec<usize>) -> bool {
+        let all = 0..self.optional.len();
+        let commonest = all.clone().max_by_key(|place| self.optional[*place].1.len());
+        let recent = all
+            .rev()
+            .filter(|place| Some(*place) != commonest)
+            .take(RECENT_AMOUNTS);
+        let mut places = Vec::from_iter(recent.chain(commonest));
+        places.retain(|place| self.optional[*place].0 > 0);
+        difference > 0 && self.decompose_among(difference, &places, used, chosen)
+    }
+
+    fn decompose_among(
+        &mut self,
+        difference: i64,
+        places: &[usize],
+        used: &[u32],
+        chosen: &mut Vec<usize>,
+    ) -> bool {
+        self.steps_left = self.steps_left.saturating_sub(1);
+        let Some((place, others)) = places.split_first().filter(|_| self.steps_left > 0) else {
+            return false;
+        };
+        let (amount, begun) = &self.optional[*place];
+        let (amount, most) = (
+            *amount,
+            (difference / amount).min(begun.len() as i64 - i64::from(used[*place])),
+        );
+        let times = match others {
+            [] => Some(most).filter(|most| most * amount == difference),
+            _ => (0..=most)
+                .find(|times| self.decompose_among(difference - times * amount, others, used, chosen)),
+        };
+        times
+            .map(|times| chosen.extend(std::iter::repeat_n(*place, times as usize)))
+            .is_some()
     }
 
     fn apply(&mut self, start: &Configuration, step: &Step) -> Configuration {

@@ -1,6 +1,7 @@
 //! A counter with `add n`, `increment`, `decrement` and `read`. Its initial value is 0, or [`Calls::initial`].
 
 mod beam;
+mod relaxed;
 
 use super::lower::{
     BadCall, Named, Object, Part, int, may_have_happened, no_such, objects, ok_result, reject_false,
@@ -52,6 +53,9 @@ impl Model for Counter {
     }
 
     fn shortcut(&self, ops: &[TimedOp<Op>], budget: &Budget) -> Result<Option<Shortcut>, LimitExceeded> {
+        if self.grows && relaxed::refutes(self.initial, ops, &budget.share(1, 8)) {
+            return Ok(Some(Shortcut::NotLinearizable(Vec::new())));
+        }
         // The rest of the time is for the search, which can also refute.
         Ok(beam::find(self.initial, ops, &budget.share(1, 2)).map(Shortcut::Linearizable))
     }
@@ -103,12 +107,24 @@ impl Named for Counter {
                 "{who} read {seen}, but the increments up to then sum to {count}"
             ));
         }
-        case.before().find_map(|(at, op)| {
+        let out_of_bounds = case.before().find_map(|(at, op)| {
             let Op::Read(before) = op.op else { return None };
             let count = wrong(bounds(case, Some(op), before))?;
             Some(format!(
                 "{who} read {seen}, but it was {count}: {}",
                 case.returned(at)
+            ))
+        });
+        out_of_bounds.or_else(|| {
+            let reads = case.before().filter_map(|(at, op)| Some((op.end_ns?, at, op.op)));
+            let reads = reads.filter(|(.., op)| matches!(op, Op::Read(_)));
+            let (_, at, Op::Read(before)) = reads.max_by_key(|(end_ns, ..)| *end_ns)? else {
+                return None;
+            };
+            Some(format!(
+                "{who} read {seen}, but {}, and no order of the increments explains the difference of {}",
+                case.returned(at),
+                i128::from(seen) - i128::from(before)
             ))
         })
     }

@@ -5,17 +5,20 @@ use std::ops::RangeInclusive;
 use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
+use super::amounts::Amounts;
 use super::lag::Lag;
 use super::set::{by_name, reads};
 use super::{Effect, Mark, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
 use crate::{Mix, Model, Random, Thread};
 
-// With few distinct amounts, only the number of indeterminate additions of each matters, which keeps the check fast.
-// The amounts of the PN-counter rarely cancel out when some are lost.
-
 /// A grow-only counter.
 pub const COUNTER: Ops = Ops {
-    generator: |mix, seed| Box::new(Counter::new(mix, seed, &[1])),
+    generator: |mix, seed| {
+        Box::new(Counter {
+            amounts: Some(Amounts::default()),
+            ..Counter::new(mix, seed, &[1])
+        })
+    },
     model: Model::BuiltIn(BuiltIn::Counter),
     claim: "eventual",
     effect: by_name,
@@ -25,7 +28,7 @@ pub const COUNTER: Ops = Ops {
     greeting: no_greeting,
 };
 
-/// A counter with increments and decrements.
+/// A counter with increments and decrements. With few distinct amounts the check stays fast, and these rarely cancel out.
 pub const PN_COUNTER: Ops = Ops {
     generator: |mix, seed| Box::new(Counter::new(mix, seed, &[-2, 3])),
     ..COUNTER
@@ -35,6 +38,8 @@ pub(super) struct Counter {
     random: Random,
     mix: Mix,
     deltas: &'static [i64],
+    /// Replaces the deltas while it has amounts.
+    amounts: Option<Amounts>,
     /// The sum of the acknowledged deltas, and those of the negative and of the positive indeterminate ones.
     acknowledged: i64,
     indeterminate: [i64; 2],
@@ -49,6 +54,7 @@ impl Counter {
             random: Random::new(seed, "workload"),
             mix: mix.clone(),
             deltas,
+            amounts: None,
             acknowledged: 0,
             indeterminate: [0; 2],
             expected: i64::MIN..=i64::MAX,
@@ -72,14 +78,16 @@ fn read(mark: Option<Mark>) -> Op {
 }
 
 impl OpGenerator for Counter {
-    fn next(&mut self, _thread: Thread, reader: bool) -> Op {
+    fn next(&mut self, thread: Thread, reader: bool) -> Op {
+        let follows_failure = self.amounts.as_mut().is_some_and(|it| it.begin(thread));
         if reads(&mut self.random, &self.mix, reader) {
             return read(None);
         }
-        let delta = Value::from(match self.deltas {
+        let amount = self.amounts.as_mut().and_then(|it| it.next(follows_failure));
+        let delta = Value::from(amount.unwrap_or_else(|| match self.deltas {
             [only] => *only,
             deltas => deltas[self.random.below(deltas.len() as u64) as usize],
-        });
+        }));
         Op {
             f: "add",
             request: request("add", [("delta", delta.clone())]),
@@ -90,6 +98,7 @@ impl OpGenerator for Counter {
     }
 
     fn complete(&mut self, thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
+        self.amounts.iter_mut().for_each(|it| it.succeed(thread));
         match op.effect {
             Effect::Reads => {
                 let value = field(response, "read_ok", "value", "an integer", Value::is_i64)?;
@@ -117,6 +126,7 @@ impl OpGenerator for Counter {
     fn note_indeterminate(&mut self, op: &Op) {
         let delta = op.value.as_i64().unwrap_or_default();
         self.indeterminate[usize::from(delta > 0)] += delta;
+        self.amounts.iter_mut().for_each(|it| it.retire(delta));
     }
 
     fn lagging_reads(&self) -> u64 {

@@ -4,6 +4,7 @@
 //! An operation has a name and a value, as in Jepsen's histories, and a request in Maelstrom's format. The generator
 //! creates both, and parses the response. The workload names the model that checks the history.
 
+mod amounts;
 mod bank;
 mod consumer_log;
 mod counter;
@@ -125,6 +126,12 @@ pub enum Mark {
 }
 
 impl Op {
+    /// The same operation without its mark.
+    #[must_use]
+    pub fn unmarked(self) -> Self {
+        Self { mark: None, ..self }
+    }
+
     /// A register operation.
     #[must_use]
     pub fn register(request: Request) -> Self {
