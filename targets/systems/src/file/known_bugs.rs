@@ -86,7 +86,9 @@ impl KnownBug {
             && any(&self.messages, &|text| {
                 found.messages.iter().any(|it| it.contains(text))
             })
-            && any(&self.faults, &|kind| found.faults.contains(&kind))
+            && any(&self.faults, &|kind| {
+                found.faults.iter().any(|it| kind == *it || kind == "any")
+            })
             && any(&self.read_modes, &|name| found.read_modes.contains(&name))
             && any(&self.workloads, &|name| name == found.workload)
             && self
