@@ -108,7 +108,12 @@ impl Project {
         let with_clients = with_clients.unwrap_or_else(|| {
             let grouped = list(&settings.get("group").cloned().unwrap_or_default()).to_vec();
             let grouped = grouped.iter().flat_map(|entry| texts(&entry["services"]));
-            let others = Vec::from_iter(exempt.iter().cloned().chain(grouped));
+            // A Sentinel often has the image of its servers, but serves no data.
+            let sentinel = settings
+                .get("client")
+                .and_then(|it| it["sentinel"]["host"].as_str());
+            let sentinel = sentinel.filter(|_| services.len() > 1).map(str::to_owned);
+            let others = Vec::from_iter(exempt.iter().cloned().chain(grouped).chain(sentinel));
             let names = default_nodes(&services, &others, has_driver);
             if services
                 .keys()
