@@ -3,6 +3,8 @@
 mod beam;
 mod relaxed;
 
+use std::collections::BTreeSet;
+
 use super::lower::{
     BadCall, Named, Object, Part, int, may_have_happened, no_such, objects, ok_result, reject_false,
 };
@@ -116,16 +118,16 @@ impl Named for Counter {
             ))
         });
         out_of_bounds.or_else(|| {
-            let reads = case.before().filter_map(|(at, op)| Some((op.end_ns?, at, op.op)));
-            let reads = reads.filter(|(.., op)| matches!(op, Op::Read(_)));
-            let (_, at, Op::Read(before)) = reads.max_by_key(|(end_ns, ..)| *end_ns)? else {
-                return None;
-            };
-            Some(format!(
-                "{who} read {seen}, but {}, and no order of the increments explains the difference of {}",
-                case.returned(at),
-                i128::from(seen) - i128::from(before)
-            ))
+            let reads = case.before().filter(|(_, op)| matches!(op.op, Op::Read(_)));
+            let (at, read) = reads.max_by_key(|(_, op)| op.end_ns)?;
+            let Op::Read(before) = read.op else { return None };
+            let difference = i128::from(seen) - i128::from(before);
+            (!differences(case, read)?.contains(&difference)).then(|| {
+                format!(
+                    "{who} read {seen}, but {}, and no increments since then add up to the difference of {difference}",
+                    case.returned(at)
+                )
+            })
         })
     }
 
@@ -148,22 +150,37 @@ impl Named for Counter {
     }
 }
 
-/// The bounds of the count that the culprit may have seen, given `count` initially or at `read`.
-fn bounds(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>, count: i64) -> (i128, i128) {
+/// The additions that may lie between `read`, or the beginning, and the culprit, each with whether it certainly does.
+fn additions(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>) -> impl Iterator<Item = (i128, bool)> {
     let start_ns = case.ops[case.culprit as usize].start_ns;
-    let (mut low, mut high) = (i128::from(count), i128::from(count));
-    for (_, op) in case.others() {
-        let Op::Add(more) = op.op else { continue };
-        let more = i128::from(more);
+    case.others().filter_map(move |(_, op)| {
+        let Op::Add(more) = op.op else { return None };
         let is_counted = read.is_some_and(|read| op.end_ns.is_some_and(|end| end < read.start_ns));
         let is_later = read.is_none_or(|read| read.end_ns.is_some_and(|end| end < op.start_ns));
-        if is_later && op.end_ns.is_some_and(|end| end < start_ns) {
-            (low, high) = (low + more, high + more);
-        } else if !is_counted {
-            (low, high) = (low + more.min(0), high + more.max(0));
-        }
-    }
-    (low, high)
+        let is_certain = is_later && op.end_ns.is_some_and(|end| end < start_ns);
+        (!is_counted).then_some((more.into(), is_certain))
+    })
+}
+
+/// The bounds of the count that the culprit may have seen, given `count` initially or at `read`.
+fn bounds(case: &Case<'_, Op>, read: Option<&TimedOp<Op>>, count: i64) -> (i128, i128) {
+    additions(case, read).fold(
+        (count.into(), count.into()),
+        |(low, high), addition| match addition {
+            (more, true) => (low + more, high + more),
+            (more, false) => (low + more.min(0), high + more.max(0)),
+        },
+    )
+}
+
+/// By how much the count may have changed between `read` and the culprit, unless there are too many possibilities.
+fn differences(case: &Case<'_, Op>, read: &TimedOp<Op>) -> Option<BTreeSet<i128>> {
+    const SUMS_MAX: usize = 1 << 14;
+    additions(case, Some(read)).try_fold(BTreeSet::from([0]), |sums, (more, is_certain)| {
+        let without = sums.iter().copied().filter(|_| !is_certain);
+        let sums = BTreeSet::from_iter(sums.iter().map(|sum| sum + more).chain(without));
+        (sums.len() <= SUMS_MAX).then_some(sums)
+    })
 }
 
 /// The key and amount of an `add [key number]`. Without reads, the only sign of keys is that a counter cannot add a

@@ -45,7 +45,10 @@ mod tests {
 
     #[test]
     fn reads_lag_until_each_client_has_seen_the_updates_from_before_the_healing() {
-        for (name, empty, complete) in [("set", json!([]), json!([1])), ("counter", json!(0), json!(1))] {
+        for (name, empty, complete) in [
+            ("set", json!([]), json!([1])),
+            ("counter", json!(0), json!(10_011)),
+        ] {
             let workload = WORKLOADS.iter().find(|it| it.name == name).unwrap();
             let generator = &mut *workload.generator(&(workload.mix)(), 1);
             let added = json!({"type": "add_ok"});
