@@ -321,8 +321,9 @@ impl ZooKeeperConn {
             let length = self.stream.read_i32().await.map_err(failed)?;
             let mut frame = match usize::try_from(length) {
                 Ok(length @ ..=RESPONSE_BYTES_MAX) => vec![0; length],
-                Ok(_) => return Err(too_large()),
-                Err(_) => return Err(malformed(format!("invalid response length: {length} bytes"))),
+                // A greater length starts with a printable character, so it is text of another protocol.
+                Ok(..0x2000_0000) => return Err(too_large()),
+                _ => return Err(malformed(format!("invalid response length: {length} bytes"))),
             };
             self.stream.read_exact(&mut frame).await.map_err(failed)?;
             Ok(frame)
