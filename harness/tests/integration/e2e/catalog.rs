@@ -2,6 +2,8 @@
 
 /// Servers start slowly on a busy machine, so these tests run alone.
 mod exclusive {
+    use std::process::Command;
+
     use splitbrain::results::EndedNode;
 
     use crate::support::markdown::blocks;
@@ -90,6 +92,26 @@ mod exclusive {
             &workspace.expect("run system.toml --nodes 3", 4),
             &["correct `user` and `password`"],
         );
+    }
+
+    /// The other systems of the catalog never use an installed server.
+    #[test]
+    #[ignore = "needs root, Debian and conda-forge; run make test-systems"]
+    fn systems_start_without_the_servers_of_the_host() {
+        let wrapper = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/without-servers");
+        let systems = ["galera", "mariadb", "etcd", "nats", "postgresql", "zookeeper"];
+        concurrently(2, &systems, |system| {
+            let workspace = Workspace::new();
+            let run = workspace.command(&format!("run {system} --rate 50 --time-limit 3s --seed 1"));
+            let output = Command::new(wrapper)
+                .arg(run.get_program())
+                .args(run.get_args())
+                .envs(run.get_envs().filter_map(|(name, value)| Some((name, value?))))
+                .current_dir(&workspace.0)
+                .output()
+                .unwrap();
+            assert_eq!(output.status.code(), Some(0), "{system}: {}", said(&output));
+        });
     }
 
     #[test]
