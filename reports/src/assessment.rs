@@ -169,9 +169,12 @@ impl ClosedBy {
     pub fn of(name: &str) -> Self {
         match name {
             "recovered" | "service-resumed" => Self::Repetition,
-            "clients-moved" | "commands-during-faults" | "corruption-read" | "terms-reported" => {
-                Self::MetCondition
-            }
+            "assertions-reached"
+            | "clients-moved"
+            | "commands-during-faults"
+            | "corruption-read"
+            | "one-way-failover"
+            | "terms-reported" => Self::MetCondition,
             "accelerated"
             | "availability"
             | "availability-tested"
@@ -181,6 +184,7 @@ impl ClosedBy {
             | "interrupted"
             | "load-completed"
             | "replicas-compared"
+            | "response-size"
             | "served"
             | "served-after-faults"
             | "speed-sustained"

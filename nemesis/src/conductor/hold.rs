@@ -1,4 +1,4 @@
-//! Postponing the next step of a schedule, until the cluster has failed over or serves again.
+//! Postponing the next step of a schedule, until the cluster has failed over or serves again, or a fault has met a packet.
 //!
 //! No fault starts meanwhile. While the end of a fault is postponed, those at other nodes stop on schedule, because they may be
 //! what prevents an election.
@@ -25,7 +25,7 @@ pub struct Held<'a> {
 }
 
 /// The start or the end of a fault, which is due.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Step<'a> {
     /// The fault.
     pub fault: &'a ScheduledFault,
@@ -37,6 +37,8 @@ pub struct Step<'a> {
     pub is_healed: bool,
     /// How long this step has been postponed.
     pub waited: Duration,
+    /// Whether the active fault with this number has yet to apply to a packet. Reading the counters takes milliseconds.
+    pub is_idle: &'a dyn Fn(u32) -> bool,
 }
 
 impl<'a> Step<'a> {
@@ -86,6 +88,11 @@ impl Conductor<'_> {
                 active: &Vec::from_iter(active),
                 is_healed: states.all(|state| matches!(state, PartState::Waiting | PartState::Healed)),
                 waited,
+                // An error recurs, and is reported, when the evidence is collected.
+                is_idle: &|id| {
+                    let part = self.parts.iter().find(|part| part.event.id == id);
+                    part.is_some_and(|part| part.fault.is_idle(self.arena).unwrap_or(false))
+                },
             });
             if decision != Hold::Keep {
                 self.origin_ns += now_ns - began_ns;

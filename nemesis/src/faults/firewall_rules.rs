@@ -95,9 +95,9 @@ impl FirewallRules {
         first_error.and_then(|()| self.publish(network, false))
     }
 
-    /// Whether the rules have seen a packet. Before the fault sends its probes, that is a packet of the system.
-    pub(super) fn has_traffic(&self, network: &Network) -> Result<bool, FaultError> {
-        Ok(self.counts(network)?.values().any(|count| count.seen > 0))
+    /// Whether the rules have seen no packet. Until the fault sends its probes, they see only those of the system.
+    pub(super) fn is_idle(&self, network: &Network) -> Result<bool, FaultError> {
+        Ok(self.counts(network)?.values().all(|count| count.seen == 0))
     }
 
     /// What the rules of each node have counted, by peer.

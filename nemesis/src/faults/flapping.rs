@@ -8,6 +8,8 @@
 //! and up at least once, by a delivered probe. Every other direction must have delivered a probe.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -35,7 +37,7 @@ pub(super) struct Flapping {
     links: Option<Links>,
     /// The thread's error, if any.
     failed: Result<(), FaultError>,
-    has_traffic: bool,
+    has_traffic: Arc<AtomicBool>,
 }
 
 /// The result of the thread: the links, and its error, if any.
@@ -61,7 +63,7 @@ struct Seen {
     /// `(from, to)` if a probe was delivered while the link was down.
     leaked: BTreeSet<(Node, Node)>,
     /// Whether more packets than the probes were dropped.
-    has_traffic: bool,
+    has_traffic: Arc<AtomicBool>,
 }
 
 impl Flapping {
@@ -72,7 +74,7 @@ impl Flapping {
             worker: None,
             links: None,
             failed: Ok(()),
-            has_traffic: false,
+            has_traffic: Arc::default(),
         }
     }
 
@@ -89,8 +91,12 @@ impl Flapping {
 }
 
 impl Fault for Flapping {
+    fn is_idle(&self, _arena: Arena<'_>) -> Result<bool, FaultError> {
+        Ok(!self.has_traffic.load(Ordering::Relaxed))
+    }
+
     fn take_effects(&mut self) -> Effects {
-        Effects::of_traffic(self.has_traffic)
+        Effects::of_traffic(self.has_traffic.swap(false, Ordering::Relaxed))
     }
 
     fn set_up(&mut self, _arena: Arena<'_>) -> Result<(), FaultError> {
@@ -105,6 +111,7 @@ impl Fault for Flapping {
         let seen = Seen {
             grudge: self.grudge.clone(),
             downs: 1,
+            has_traffic: Arc::clone(&self.has_traffic),
             ..Seen::default()
         };
         let links = self.links.insert(Links { drops, seen });
@@ -139,7 +146,7 @@ impl Fault for Flapping {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         // Observations from before the healing must not confirm a later injection.
-        self.has_traffic = self.links.take().is_some_and(|links| links.seen.has_traffic);
+        self.links = None;
         evidence_of_healing(arena, Channel::Cuts, "all nodes")
     }
 }
@@ -152,7 +159,9 @@ impl Links {
         while let Ok(false) = stopped {
             stopped = self.keep_down(network, stop, hold());
             if let Ok(false) = stopped {
-                stopped = self.keep_up(network, stop, hold());
+                // Until a packet is dropped, the links are up only for the probes, so that rare packets do not slip through.
+                let has_traffic = self.seen.has_traffic.load(Ordering::Relaxed);
+                stopped = self.keep_up(network, stop, hold() * u32::from(has_traffic));
             }
         }
         (self, stopped.map(|_| ()))
@@ -172,7 +181,8 @@ impl Links {
         round.receive().map_err(FaultError::Probe)?;
         let seen = &mut self.seen;
         let dropped: u64 = counts.values().map(|count| count.dropped).sum();
-        seen.has_traffic |= dropped > seen.grudge.pairs().count() as u64;
+        seen.has_traffic
+            .fetch_or(dropped > seen.grudge.pairs().count() as u64, Ordering::Relaxed);
         for (by, from) in seen.grudge.pairs() {
             let count = counts.get(&(by, network.address(from)));
             if count.is_some_and(|count| count.dropped > 0) {

@@ -76,6 +76,10 @@ impl Hold {
 }
 
 impl Fault for Hold {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        Ok(arena.network.events().held_by(self.scheduled.id).0 == 0)
+    }
+
     fn take_effects(&mut self) -> Effects {
         Effects::of_traffic(self.has_traffic)
     }

@@ -147,6 +147,11 @@ impl Impaired {
 }
 
 impl Fault for Impaired {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        let has_traffic = |host| arena.network.impairer(host).has_traffic(self.effect.channel());
+        Ok(!arena.network.hosts().into_iter().any(has_traffic))
+    }
+
     fn take_effects(&mut self) -> Effects {
         Effects::of_traffic(self.has_traffic)
     }
@@ -183,8 +188,7 @@ impl Fault for Impaired {
             return Ok(evidence);
         }
         // No probe has been sent yet.
-        let has_traffic = |host| arena.network.impairer(host).has_traffic(self.effect.channel());
-        self.has_traffic = arena.network.hosts().into_iter().any(has_traffic);
+        self.has_traffic = !self.is_idle(arena)?;
         let mut observations = Observations::new(self.effect);
         let batch = self.batch(directions.len());
         let may_corrupt = matches!(self.effect, Effect::Corrupt(_));

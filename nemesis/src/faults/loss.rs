@@ -105,6 +105,12 @@ impl Loss {
 }
 
 impl Fault for Loss {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        self.losses
+            .as_ref()
+            .map_or(Ok(true), |rules| rules.is_idle(arena.network))
+    }
+
     fn take_effects(&mut self) -> Effects {
         Effects::of_traffic(self.has_traffic)
     }
@@ -128,9 +134,7 @@ impl Fault for Loss {
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
-        if let Some(losses) = &self.losses {
-            self.has_traffic = losses.has_traffic(arena.network)?;
-        }
+        self.has_traffic = !self.is_idle(arena)?;
         let mut evidence = Evidence::default();
         let mut sent: BTreeMap<Direction, Sent> = BTreeMap::new();
         let mut counts = BTreeMap::new();

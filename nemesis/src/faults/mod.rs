@@ -327,6 +327,14 @@ pub trait Fault: Send {
         Ok(())
     }
 
+    /// Whether it is an active network fault that has not yet applied to a packet of the system.
+    ///
+    /// # Errors
+    /// If the packets cannot be counted.
+    fn is_idle(&self, _arena: Arena<'_>) -> Result<bool, FaultError> {
+        Ok(false)
+    }
+
     /// The nodes that must stay down permanently, because the fault's damage cannot be reverted.
     fn keeps_down(&self) -> Vec<Node> {
         Vec::new()

@@ -145,6 +145,10 @@ impl Partition {
 }
 
 impl Fault for Partition {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        Ok(self.count_drops(arena)?.1 == 0)
+    }
+
     fn take_effects(&mut self) -> Effects {
         Effects::of_traffic(self.has_traffic)
     }

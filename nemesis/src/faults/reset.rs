@@ -48,6 +48,10 @@ impl Reset {
 }
 
 impl Fault for Reset {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        self.cut.is_idle(arena)
+    }
+
     fn take_effects(&mut self) -> Effects {
         self.cut.take_effects()
     }

@@ -91,6 +91,13 @@ impl Fault for Scoped {
         self.call(arena, |fault, arena| fault.evidence_after(arena))
     }
 
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        let Some((network, _)) = &self.part else {
+            return Ok(false);
+        };
+        self.fault.is_idle(Arena { network, ..arena })
+    }
+
     fn take_effects(&mut self) -> Effects {
         self.fault.take_effects()
     }

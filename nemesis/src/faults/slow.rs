@@ -96,6 +96,12 @@ impl Slow {
 }
 
 impl Fault for Slow {
+    fn is_idle(&self, arena: Arena<'_>) -> Result<bool, FaultError> {
+        self.classified
+            .as_ref()
+            .map_or(Ok(true), |rules| rules.is_idle(arena.network))
+    }
+
     fn take_effects(&mut self) -> Effects {
         Effects::of_traffic(self.has_traffic)
     }
@@ -135,9 +141,7 @@ impl Fault for Slow {
             evidence.add(false, "no link is slow".to_owned());
             return Ok(evidence);
         }
-        if let Some(classified) = &self.classified {
-            self.has_traffic = classified.has_traffic(arena.network)?;
-        }
+        self.has_traffic = !self.is_idle(arena)?;
         let mut seen: BTreeMap<Node, (Carried, Carried)> = BTreeMap::new();
         let mut waited = BTreeMap::new();
         for _ in 0..ATTEMPTS {

@@ -133,6 +133,12 @@ impl ScheduledFault {
         self.removes_leader() && matches!(self.variant.kind(), FaultKind::Partition | FaultKind::Pause)
     }
 
+    /// Whether it has no scope, and blocks one direction of the links of its nodes.
+    #[must_use]
+    pub fn is_one_way(&self) -> bool {
+        self.variant == FaultVariant::Partition(crate::grudge::PartitionShape::OneWay)
+    }
+
     /// Its latest start. If it waits for a moment, that is after half of its duration.
     fn latest_start_ms(&self) -> u64 {
         match self.when {

@@ -11,3 +11,4 @@ pub(crate) mod nemesis;
 mod observed;
 mod pacing;
 pub(crate) mod quiet;
+mod traffic;

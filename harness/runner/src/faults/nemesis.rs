@@ -20,6 +20,7 @@ use super::interruptions::interruption;
 use super::observed::Observed;
 use super::pacing::Pacer;
 use super::quiet::Quiet;
+use super::traffic::TrafficWait;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::generate;
@@ -155,7 +156,7 @@ impl Context {
             )
         };
         let mut pacer = self.test.is_paced.then(new_pacer);
-        let observed = Observed::new(&self);
+        let (observed, mut traffic) = (Observed::new(&self), TrafficWait::new(&test, &self.scale));
         let (mut held_before, is_application) = (Duration::ZERO, self.test.is_application());
         let mut control = self
             .test
@@ -174,19 +175,24 @@ impl Context {
                 let held = step
                     .healed()
                     .filter(|held| self.test.removes_client_leader(held.event) && !is_application);
-                let for_groups = observed.decide_groups(step, &schedule).filter(|_| !has_crash);
-                let decision = for_groups.unwrap_or_else(|| match (&mut pacer, held) {
-                    (Some(pacer), _) => pacer.decide(step, has_crash, &observed),
-                    (None, Some(held)) if !has_crash => {
-                        let now_ns = clock.now_ns();
-                        let succession = self.failovers.succession(held.nodes, held.start_ns);
-                        let age = Duration::from_nanos(now_ns - held.start_ns);
-                        holder.decide(held, succession, age, (now_ns - origin_ns) / 1_000_000)
-                    }
-                    (None, None) if !has_crash => observed.decide_restart(step, &schedule),
-                    (None, _) => Hold::Release,
-                });
+                let awaits_packet = !has_crash && traffic.postpones(step, clock.now_ns());
+                let for_groups = || observed.decide_groups(step, &schedule).filter(|_| !has_crash);
+                let decision = awaits_packet
+                    .then_some(Hold::Keep)
+                    .or_else(for_groups)
+                    .unwrap_or_else(|| match (&mut pacer, held) {
+                        (Some(pacer), _) => pacer.decide(step, has_crash, &observed),
+                        (None, Some(held)) if !has_crash => {
+                            let now_ns = clock.now_ns();
+                            let succession = self.failovers.succession(held.nodes, held.start_ns);
+                            let age = Duration::from_nanos(now_ns - held.start_ns);
+                            holder.decide(held, succession, age, (now_ns - origin_ns) / 1_000_000)
+                        }
+                        (None, None) if !has_crash => observed.decide_restart(step, &schedule),
+                        (None, _) => Hold::Release,
+                    });
                 let awaited = match (decision, step.active) {
+                    _ if awaits_packet => Some("awaiting a packet".to_owned()),
                     (Hold::Keep, []) => Some(observed.awaited_service(step.waited)),
                     (Hold::Keep, _) => Some("awaiting failover".to_owned()),
                     _ => None,

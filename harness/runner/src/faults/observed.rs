@@ -158,6 +158,7 @@ impl<'a> Observed<'a> {
     }
 
     /// In a generated schedule with fixed times, a node of a user's system gets the recovery time before a fault restarts it.
+    /// If it does not recover, the remaining faults are omitted, as in the default schedule.
     pub(super) fn decide_restart(&self, step: Step<'_>, schedule: &Schedule) -> Hold {
         let episode = step.fault.start_ms..=step.fault.stop_ms;
         let mut faults = schedule.events.iter().filter(|it| episode.contains(&it.start_ms));
@@ -166,11 +167,9 @@ impl<'a> Observed<'a> {
             && faults.any(|it| restarts(it.variant.kind()))
             && !self.context.scale.is_base
             && !has_own_timing(&self.context.test);
-        match applies
-            && pacing::serving(step.waited, self) == Serving::Refused
-            && step.waited < self.service_wait()
-        {
-            true => Hold::Keep,
+        match applies && pacing::serving(step.waited, self) == Serving::Refused {
+            true if step.waited < self.service_wait() => Hold::Keep,
+            true => Hold::Abandon,
             false => Hold::Release,
         }
     }

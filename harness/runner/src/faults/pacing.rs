@@ -74,6 +74,8 @@ pub(super) struct Pacer {
     takeover: Option<Duration>,
     /// The consecutive faults that were healed without a takeover.
     timeouts: u32,
+    /// Whether a one-way partition has been held at the leader.
+    has_held_one_way: bool,
     /// How long the next fault waits in any case.
     settle: Duration,
     /// The last fault whose wait has ended.
@@ -108,6 +110,7 @@ impl Pacer {
             start_up,
             takeover: scale.failover_time,
             timeouts: 0,
+            has_held_one_way: false,
             settle: Duration::ZERO,
             released: None,
             scheduled_end_ms: 0,
@@ -141,6 +144,7 @@ impl Pacer {
         let waits = match awaited {
             _ if is_broken || left < RESERVE => false,
             Some(held) => (cluster.awaits_group(held)).unwrap_or_else(|| self.awaits_takeover(held, cluster)),
+            None if let Some(held) = step.healed() => self.awaits_one_way_failover(held, cluster),
             None if step.is_start && step.is_healed && step.waited < self.settle => true,
             None => begins_episode && self.awaits_service(step.is_healed, step.waited, cluster),
         };
@@ -190,6 +194,22 @@ impl Pacer {
                 false
             }
         }
+    }
+
+    /// Whether a one-way partition must stay active. The first that hits the leader lasts until the promised failover.
+    fn awaits_one_way_failover(&mut self, held: Held<'_>, cluster: &impl Observer) -> bool {
+        let is_due =
+            self.scale.failover == Failover::Expected && held.event.is_one_way() && held.nodes.len() == 1;
+        if !is_due || self.has_held_one_way {
+            return false;
+        }
+        let age = Duration::from_nanos(cluster.now_ns() - held.start_ns);
+        let longest = self.takeover.max(self.scale.failover_time);
+        let succession = cluster.succession(held);
+        let waits = succession == Succession::Pending
+            && age < longest.map_or(FIRST_WAIT, |time| LONG_FAULT.max(3 * time));
+        self.has_held_one_way = !waits && succession != Succession::Missed;
+        waits
     }
 
     fn measure(&mut self, took: Duration) {

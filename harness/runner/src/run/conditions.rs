@@ -11,7 +11,7 @@ use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::verdict::evidence::{self, Observed, condition};
-use crate::verdict::{corruption, elections, group_failovers, reach, suite, upgrades};
+use crate::verdict::{corruption, elections, group_failovers, one_way, reach, suite, upgrades};
 
 /// Also records in `faults` which had no effect.
 pub(super) fn collect(
@@ -26,6 +26,13 @@ pub(super) fn collect(
     all.extend(elections::condition(test, nemesis));
     if after.interrupted.is_none() && after.broken.is_none() {
         all.extend(group_failovers::conditions(test, faults, nemesis)?);
+        let changes = after.failovers.as_deref().unwrap_or_default();
+        all.extend(one_way::failover(
+            (test, &TimeScale::of(test)?),
+            faults,
+            changes,
+            nemesis,
+        ));
     }
     if after.is_shortened {
         let problem = "the budget of its hunt ended the load early".to_owned();
@@ -100,7 +107,7 @@ fn of_load(
         unread: after.unread.as_ref(),
     });
     if let Some(failover) = conditions.iter_mut().find(|it| it.name == evidence::FAILOVER) {
-        explain_late_election(failover, &delays, test.schedule.failover_wait_ms.is_some());
+        explain_late_election(failover, &delays);
     }
     if after.interrupted.is_some() || after.broken.is_some() {
         // No option helps a run that was cut short.
@@ -112,12 +119,11 @@ fn of_load(
 }
 
 /// Amends the `failover` condition if every election came after the healing of its fault, by these `delays`. The system may be
-/// slow, or may need its old leader. That prevents a pass only if the run held a fault for a failover.
-fn explain_late_election(failover: &mut Condition, delays: &[Duration], holds_faults: bool) {
+/// slow, or may need its old leader.
+fn explain_late_election(failover: &mut Condition, delays: &[Duration]) {
     let Some(delay) = delays.iter().min().filter(|delay| !delay.is_zero()) else {
         return;
     };
-    failover.required &= holds_faults;
     failover.detail = format!(
         "the leader changed only {:.1} s after a fault was healed, so a failover without the old leader is unconfirmed",
         delay.as_secs_f64()
@@ -129,17 +135,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_election_after_a_held_fault_prevents_a_pass() {
-        for (delays_ms, holds_faults, prevents_pass, detail) in [
-            (vec![], false, true, "none"),
-            (vec![5_000], true, true, "only 5.0 s after"),
-            (vec![5_000, 500], true, true, "only 0.5 s after"),
-            (vec![5_000], false, false, "only 5.0 s after"),
+    fn an_election_after_the_healing_prevents_a_pass() {
+        for (delays_ms, detail) in [
+            (vec![], "none"),
+            (vec![5_000], "only 5.0 s after"),
+            (vec![5_000, 500], "only 0.5 s after"),
         ] {
             let mut failover = condition(evidence::FAILOVER, "met", &["none".to_owned()], String::new);
             let delays: Vec<Duration> = delays_ms.into_iter().map(Duration::from_millis).collect();
-            explain_late_election(&mut failover, &delays, holds_faults);
-            assert_eq!(failover.prevents_pass(), prevents_pass, "{delays:?}");
+            explain_late_election(&mut failover, &delays);
+            assert!(failover.prevents_pass(), "{delays:?}");
             assert!(failover.detail.contains(detail), "{}", failover.detail);
         }
     }
@@ -147,7 +152,7 @@ mod tests {
     #[test]
     fn one_election_during_a_fault_is_enough() {
         let mut failover = condition(evidence::FAILOVER, "met", &[], String::new);
-        explain_late_election(&mut failover, &[Duration::from_secs(5), Duration::ZERO], true);
+        explain_late_election(&mut failover, &[Duration::from_secs(5), Duration::ZERO]);
         assert!(failover.met && failover.detail == "met");
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod findings;
 pub(crate) mod group_failovers;
 pub(crate) mod known_bugs;
 pub(crate) mod limits;
+pub(crate) mod one_way;
 pub(crate) mod reach;
 pub(crate) mod service;
 pub(crate) mod suite;

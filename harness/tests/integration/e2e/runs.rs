@@ -76,11 +76,12 @@ fn a_run_without_faults_passes_and_stores_all_files() {
 
 /// Asserts that a run passes, and that it injected, confirmed and healed a fault of each kind.
 fn passes_under(nemesis: &str) -> Workspace {
+    passes_with_timing(nemesis, "--fault-time 1s-1500ms")
+}
+
+fn passes_with_timing(nemesis: &str, timing: &str) -> Workspace {
     let workspace = Workspace::new();
-    let (results, output) = workspace.run(
-        &format!("--nemesis {nemesis} --fault-time 1s-1500ms --time-limit 10s"),
-        0,
-    );
+    let (results, output) = workspace.run(&format!("--nemesis {nemesis} {timing} --time-limit 10s"), 0);
     for kind in nemesis.split(',').map(|fault| fault.split(':').next().unwrap()) {
         assert!(
             results.faults.iter().any(|fault| fault.kind == kind),
@@ -115,7 +116,8 @@ fn raft_passes_under_packet_faults() {
 
 #[test]
 fn raft_passes_under_process_faults() {
-    passes_under("terminate,crash-loop,slow-cpu");
+    // Without --fault-time, a fault at the leader is held until the failover.
+    passes_with_timing("terminate,crash-loop,slow-cpu", "");
 }
 
 #[test]

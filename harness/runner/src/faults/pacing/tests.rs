@@ -81,6 +81,7 @@ fn conduct(options: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) ->
                 active: &active,
                 is_healed: active.is_empty(),
                 waited: Duration::from_millis(waited_ms),
+                is_idle: &|_| false,
             };
             (pacer.decide(step, false, &cluster), waited_ms)
         };
