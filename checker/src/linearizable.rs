@@ -100,6 +100,9 @@ pub enum UnknownReason {
         /// The first of them.
         first: OpIndex,
     },
+    /// The history does not show that the replicas of a register converge.
+    #[error("{0}, so the final state is unknown; repeat the final reads until they agree")]
+    NotConverged(String),
     /// Two algorithms disagree on a counterexample, which is a bug in this crate.
     #[error(
         "two algorithms disagree on key {key}: this is a bug in the checker; please report it with this \

@@ -58,6 +58,7 @@ pub(super) fn check(known: &Known<'_>, model: Consistency) -> Option<Counterexam
         Consistency::Linearizable
         | Consistency::Regular
         | Consistency::Legal
+        | Consistency::Eventual
         | Consistency::MonotonicReads
         | Consistency::ReadYourWrites => return None,
         // Each node may have its own order of the writes, such as their arrival order. One always exists if none of its

@@ -171,6 +171,7 @@ pub(super) fn missing(known: &Known<'_>, model: Consistency) -> Option<UnknownRe
     let term = || lacks("the term of the node that served them", &|op| op.term.is_none());
     match model {
         Consistency::Linearizable | Consistency::Legal => None,
+        Consistency::Eventual => super::final_state::doubt(known),
         Consistency::Regular
         | Consistency::OrderedSequential
         | Consistency::Sequential

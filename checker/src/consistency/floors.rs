@@ -36,7 +36,7 @@ impl Floors {
         use Consistency as C;
         let is_local = matches!(
             model,
-            C::Linearizable | C::Regular | C::MonotonicReads | C::ReadYourWrites | C::Legal
+            C::Linearizable | C::Regular | C::MonotonicReads | C::ReadYourWrites | C::Eventual | C::Legal
         );
         (!is_local).then(|| Self {
             model,

@@ -9,6 +9,7 @@
 
 mod across;
 pub(crate) mod causality;
+mod final_state;
 mod finding;
 mod floors;
 mod legal;
@@ -20,6 +21,7 @@ mod sessions;
 
 use finding::{Known, missing};
 
+pub use final_state::FinalState;
 pub use floors::{Floor, Floors};
 pub use model::{Consistency, UnknownConsistency};
 
@@ -219,7 +221,7 @@ impl fmt::Debug for Models<'_> {
 /// A violation of `model` by comparable versions.
 fn by_versions(known: &Known<'_>, model: Consistency) -> Option<Counterexample> {
     match model {
-        Consistency::Linearizable | Consistency::Legal => None,
+        Consistency::Linearizable | Consistency::Legal | Consistency::Eventual => None,
         // A session's writes precede its later reads, even if their timestamps are equal.
         Consistency::Regular => regular::reads(known).or_else(|| sessions::read_your_writes(known)),
         Consistency::OrderedSequential => {

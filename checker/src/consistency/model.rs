@@ -72,6 +72,10 @@ pub enum Consistency {
     /// The four session guarantees, each by itself. Unlike under [`Consistency::Session`], a read depends only on its
     /// session's operations on the same key.
     SessionPerKey,
+    /// [`Consistency::Legal`], and the last reads of each key agree and lack no acknowledged write; see
+    /// [`FinalState`](super::FinalState). A history cannot show that the replicas will never converge, so the verdict is
+    /// otherwise unknown.
+    Eventual,
 }
 
 impl Consistency {
@@ -92,10 +96,11 @@ impl Consistency {
         Self::Legal,
     ];
 
-    /// Every model that has a name: [`Self::ALL`], and [`Self::SessionPerKey`] after [`Self::Session`].
+    /// Every model that has a name: [`Self::ALL`], [`Self::SessionPerKey`] and [`Self::Eventual`].
     pub fn all() -> impl Iterator<Item = Self> + Clone {
         let with_variant = |model| {
             [
+                (model == Self::Legal).then_some(Self::Eventual),
                 Some(model),
                 (model == Self::Session).then_some(Self::SessionPerKey),
             ]
@@ -130,6 +135,9 @@ impl Consistency {
             Self::WritesFollowReads => {
                 "the writes of a process are ordered after the writes that it has read"
             }
+            Self::Eventual => {
+                "every acknowledged update appears in the final reads, also of sets, counters and queues"
+            }
             Self::Legal => "every value read was written, and versions and cas results are consistent",
         }
     }
@@ -145,7 +153,7 @@ impl Consistency {
     fn next_weaker(self) -> &'static [Self] {
         match self {
             Self::Linearizable => &[Self::Regular, Self::OrderedSequential, Self::MonotonicPerNode],
-            Self::Regular => &[Self::ReadYourWrites],
+            Self::Regular => &[Self::ReadYourWrites, Self::Eventual],
             Self::OrderedSequential => &[Self::Sequential],
             Self::Sequential => &[Self::Prefix, Self::Session],
             Self::Prefix => &[Self::MonotonicReads],
@@ -161,7 +169,8 @@ impl Consistency {
             | Self::MonotonicReads
             | Self::ReadYourWrites
             | Self::MonotonicWrites
-            | Self::WritesFollowReads => &[Self::Legal],
+            | Self::WritesFollowReads
+            | Self::Eventual => &[Self::Legal],
             Self::Legal => &[],
         }
     }

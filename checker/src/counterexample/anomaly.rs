@@ -70,6 +70,8 @@ anomalies! {
     NodeWentBackward = "node-went-backward",
     /// A node served an older state than it had served before in the same term.
     LeaderWentBackward = "leader-went-backward",
+    /// The final reads of a register lack an acknowledged write at some node, or disagree.
+    NotConverged = "not-converged",
 }
 
 impl fmt::Display for AnomalyClass {

@@ -121,7 +121,7 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
     }
 
     fn has_shortcut(&self, budget: &Budget) -> bool {
-        // The shortcut of counters only finds linearizations, and is slow to give up.
+        // The shortcut of counters is slow to give up.
         !self.model.commutes() && matches!(self.model.shortcut(&self.ops, budget), Ok(Some(_)))
     }
 

@@ -122,7 +122,7 @@ fn per_key_versions_violate_a_model_iff_no_write_order_satisfies_it() {
             .collect();
         let is_linearizable = is_linearizable(&history);
         let models = Models::new(&history, VersionScope::PerKey, &Options::default());
-        for model in Consistency::all().skip(1) {
+        for model in super::weak_models::weaker_models() {
             let holds = match model {
                 // Each node has an order of its own, so that keys say nothing about each other.
                 Consistency::MonotonicPerNode | Consistency::MonotonicPerLeader => {

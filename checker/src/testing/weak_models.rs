@@ -281,7 +281,7 @@ impl Literal<'_> {
                 | Consistency::WritesFollowReads => self.guarantee(model),
                 Consistency::MonotonicPerNode => self.groups_move_forward(|op| op.served_by),
                 Consistency::MonotonicPerLeader => self.groups_move_forward(|op| op.served_by.zip(op.term)),
-                Consistency::Linearizable | Consistency::Legal => true,
+                Consistency::Linearizable | Consistency::Eventual | Consistency::Legal => true,
             }
     }
 
@@ -385,9 +385,16 @@ fn sample(seed: u64) -> History {
     history(&mut choices, faults, ops, threads)
 }
 
+/// The models that a history can violate, except linearizability.
+pub(super) fn weaker_models() -> impl Iterator<Item = Consistency> {
+    Consistency::all()
+        .skip(1)
+        .filter(|model| *model != Consistency::Eventual)
+}
+
 #[test]
 fn weaker_models_agree_with_their_definitions() {
-    let models = &Vec::from_iter(Consistency::all().skip(1));
+    let models = &Vec::from_iter(weaker_models());
     let mut counts: BTreeMap<(Consistency, &str), u64> = BTreeMap::new();
     for seed in 0..cases(20_000) {
         let history = sample(seed);

@@ -55,12 +55,7 @@ fn binary_dbcop_histories_are_detected_and_must_be_complete() {
 
 #[test]
 fn the_sequential_rule_rejects_a_subkey_that_is_missing_after_one_was_found() {
-    for (results, is_valid) in [
-        ("nil nil", true),
-        ("nil :a", true),
-        (":b :a", true),
-        (":b nil", false),
-    ] {
+    for (results, is_valid) in [("nil :a", true), (":b :a", true), (":b nil", false)] {
         let read = read(&format!(
             "{{:process 0 :type :invoke :f :write :value 1}} {{:process 1 :type :invoke :f :read :value 1}}
              {{:process 1 :type :ok :f :read :value [1 [{results}]]}}"

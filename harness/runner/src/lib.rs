@@ -41,6 +41,7 @@ pub mod output;
 pub mod report;
 pub mod run;
 pub mod store;
+mod subprocess;
 mod suite;
 mod user_workload;
 pub mod utc;

@@ -78,11 +78,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
         return Err(Failure::Usage(message.to_owned()));
     }
     each.extend(each.is_empty().then(|| args.clone()));
-    let wanted = |args: &CheckArgs| match args.by.consistency() {
-        // `eventual` is checked only on calls, and has its own rules.
-        Some(name) if !args.by.is_eventual() => isolation::wanted(name).map(Some),
-        _ => Ok(None),
-    };
+    let wanted = |args: &CheckArgs| args.by.consistency().map(isolation::wanted).transpose();
     let models: Vec<Option<Consistency>> = each.iter().map(wanted).collect::<Result<_>>()?;
     if let Some(exit) = witness::verify(
         &each[0],
@@ -204,7 +200,6 @@ fn check_file(
         _ => args.with_consistency(WITHOUT_TIMES).by(),
     }
     .for_part(1);
-    rules::admits(read, file, by)?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
     let started = Instant::now();
     let (model, consistency, outcome) = match &read.content {
@@ -353,9 +348,10 @@ impl Checked {
         mut outcome: Judged,
         [parse_ms, check_ms]: [f64; 2],
     ) -> Self {
-        outcome
-            .warnings
-            .extend(format_warnings(format, consistency, outcome.verdict));
+        if let Some(why) = lacks_real_time(format, consistency, outcome.verdict) {
+            (outcome.verdict, outcome.reason) = (ClaimVerdict::Unknown, why);
+        }
+        outcome.warnings.extend(format_warning(format, outcome.verdict));
         let assessment = check_assessment::of_history(&outcome, consistency);
         let report = FileReport {
             file: file.display().to_string(),
@@ -449,27 +445,25 @@ impl Checked {
     }
 }
 
-/// What a pass did not check because of the format of the history.
-pub(super) fn format_warnings(format: Format, consistency: &str, verdict: ClaimVerdict) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if verdict != ClaimVerdict::Valid {
-        return warnings;
-    }
+/// Why a valid verdict does not show a level that depends on real time.
+pub(super) fn lacks_real_time(format: Format, consistency: &str, verdict: ClaimVerdict) -> Option<String> {
     let is_real_time = consistency == Consistency::Linearizable.name()
         || consistency
             .parse::<Level>()
             .is_ok_and(|level| level.order == Order::RealTime);
-    if is_real_time && format.has_only_sessions() {
-        warnings.push(format!(
+    (verdict == ClaimVerdict::Valid && is_real_time && format.has_only_sessions()).then(|| {
+        format!(
             "the format `{format}` records no real time, so only the order within each session was checked; check a \
              `strong-session-` level instead"
-        ));
-    }
-    if format == Format::Cobra {
-        let warning = "only write IDs were checked, not value hashes, so a corrupt value is not detected";
-        warnings.push(warning.to_owned());
-    }
-    warnings
+        )
+    })
+}
+
+/// What a pass did not check because of the format of the history.
+pub(super) fn format_warning(format: Format, verdict: ClaimVerdict) -> Option<String> {
+    (format == Format::Cobra && verdict == ClaimVerdict::Valid).then(|| {
+        "only write IDs were checked, not value hashes, so a corrupt value is not detected".to_owned()
+    })
 }
 
 /// The suffix of a reason, if the file has problems.
@@ -521,7 +515,7 @@ mod tests {
 
     #[test]
     fn a_pass_of_cobra_logs_reports_that_values_were_not_checked() {
-        let warnings = |format, verdict| format_warnings(format, WITHOUT_TIMES, verdict).concat();
+        let warnings = |format, verdict| format_warning(format, verdict).unwrap_or_default();
         assert!(warnings(Format::Cobra, ClaimVerdict::Valid).contains("value hashes"));
         assert_eq!(warnings(Format::Cobra, ClaimVerdict::Invalid), "");
         assert_eq!(warnings(Format::Plume, ClaimVerdict::Valid), "");

@@ -11,7 +11,7 @@ use crate::catalog;
 use crate::config::registry::registry;
 use crate::output::{self, Table};
 use crate::workload::Workload;
-use crate::workload::ops::{EVENTUAL, OWN_RULE};
+use crate::workload::ops::OWN_RULE;
 
 /// The arguments of `list`.
 #[derive(Args, Debug)]
@@ -253,10 +253,6 @@ fn faults() -> Listing {
 fn models() -> Listing {
     let of_registers = Consistency::all().map(|model| row(&[model.name(), model.summary()]));
     let level = |level: Level| row(&[level.name(), &format!("transactions: {}", level.summary())]);
-    let eventual = row(&[
-        EVENTUAL,
-        "sets, counters and queues: every acknowledged update appears in the final reads",
-    ]);
     let has_rule = |workload: &&Workload| workload.ops.is_some_and(|ops| ops.claims().contains(&OWN_RULE));
     let with_rule: Vec<&str> = (registry().workloads().iter().copied().filter(has_rule))
         .map(|workload| workload.name)
@@ -272,7 +268,7 @@ fn models() -> Listing {
         columns: &["name", "about"],
         rows: of_registers
             .chain(Level::all().map(level))
-            .chain([eventual, own_rule])
+            .chain([own_rule])
             .collect(),
     }
 }

@@ -18,7 +18,7 @@ use splitbrain_checker::model::{BuiltIn, expand_drains_unordered};
 use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::check::{CheckArgs, caveats, exit, format_warnings};
+use super::check::{CheckArgs, caveats, exit, format_warning, lacks_real_time};
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
@@ -123,10 +123,7 @@ pub(super) fn verify(args: &CheckArgs, files: &[PathBuf], consistency: Consisten
             files.len()
         ));
     };
-    let held_to = match args.by.is_eventual() {
-        true => crate::workload::ops::EVENTUAL,
-        false => consistency.name(),
-    };
+    let held_to = consistency.name();
     if held_to != Consistency::Linearizable.name() {
         return usage(format!(
             "only `linearizable` and isolation levels have witnesses, not `{held_to}`: its counterexamples are the \
@@ -262,7 +259,9 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
             Err(refusal) => return Err(refused(refusal.to_string())),
         },
     };
-    for warning in format_warnings(format, consistency, verdict) {
+    let (verdict, reason) = lacks_real_time(format, consistency, verdict)
+        .map_or((verdict, reason), |why| (ClaimVerdict::Unknown, why));
+    if let Some(warning) = format_warning(format, verdict) {
         output::note(&format!("note: {}: {warning}", file.display()));
         warnings.push(warning);
     }

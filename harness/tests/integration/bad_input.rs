@@ -295,7 +295,7 @@ fn check_says_of_each_file_what_scripts_need_and_exits_by_the_worst() {
     ];
     let bad = folder.path().join("bad.jsonl");
     fs::write(&bad, stale.join("\n")).unwrap();
-    let good = history(folder.path(), &(stale[..3].join("\n") + "\n"));
+    let good = history(folder.path(), &stale.join("\n").replace("null", "5"));
     let output = splitbrain(&["check", "--json", &good, bad.to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(1));
     let lines: Vec<serde_json::Value> = String::from_utf8(output.stdout)
@@ -357,7 +357,7 @@ fn check_judges_each_read_mode_of_a_history_on_its_own() {
     assert_eq!(report["read_mode"], "leader-local");
     assert_eq!(report["counterexample"]["read_mode"], "leader-local");
     let output = splitbrain(&["check", "--read-mode", "log", path]);
-    assert_eq!(output.status.code(), Some(0));
+    assert_eq!(output.status.code(), Some(3), "that mode has no reads");
 }
 
 /// Modes that each hold alone, and reads that name none, are judged too.

@@ -43,7 +43,7 @@ fn every_sample_of_the_page_is_judged_as_it_says() {
 
 #[test]
 fn a_history_comes_from_standard_input_too() {
-    let text = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n";
+    let text = WRITE_AND_READ;
     let found = support::output_of(&["check", "--json", "-"], text);
     let line: Value = serde_json::from_slice(&found.stdout).unwrap();
     assert_eq!((&line["file"], &line["verdict"]), (&"-".into(), &"valid".into()));
@@ -88,7 +88,7 @@ fn a_verdict_is_told_though_what_is_beside_it_cannot_be_written() {
 fn each_file_has_a_line_whatever_is_wrong_with_it() {
     let folder = tempfile::tempdir().unwrap();
     let good = folder.path().join("good.edn");
-    fs::write(&good, "{:process 0 :type :invoke :f :write :value 1}\n").unwrap();
+    fs::write(&good, WRITE_AND_READ).unwrap();
     let bad = folder.path().join("bad.edn");
     fs::write(&bad, "{:process 0 :type :ok :f :write :value 1}\n").unwrap();
     let (good, bad) = (good.to_str().unwrap(), bad.to_str().unwrap());
@@ -111,44 +111,45 @@ fn each_file_has_a_line_whatever_is_wrong_with_it() {
     assert_eq!(lines[2]["verdict"], "valid");
 }
 
-/// Without any answer nothing can be wrong, and the verdict says so.
 #[test]
-fn a_history_in_which_nothing_was_read_is_valid_with_a_warning() {
+fn a_history_that_could_not_have_failed_is_unknown_and_a_weak_one_has_a_warning() {
     let write = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n";
     let cas =
         "{:process 0 :type :invoke :f :cas :value [1 2]}\n{:process 0 :type :ok :f :cas :value [1 2]}\n";
     let read = "{:process 1 :type :invoke :f :read}\n{:process 1 :type :ok :f :read :value 1}\n";
     let failed = "{:process 1 :type :invoke :f :read}\n{:process 1 :type :fail :f :read}\n";
     let add = "{:process 0 :type :invoke :f :add :value 1}\n{:process 0 :type :ok :f :add :value 1}\n";
-    for (model, history, expected) in [
+    let read_nil = read.replace(":value 1", ":value nil");
+    for (model, history, code, expected) in [
+        ("cas-register", write.to_owned() + failed, 3, "nothing was read"),
         (
             "cas-register",
-            write.to_owned() + failed,
-            Some("nothing was read"),
+            write.to_owned() + cas,
+            0,
+            "warning: no read completed",
         ),
-        ("cas-register", write.to_owned() + cas, Some("no read completed")),
-        ("cas-register", write.to_owned() + read, None),
-        ("set", add.to_owned(), Some("nothing was read")),
         (
-            "queue",
-            "{:process 1 :type :invoke :f :dequeue}\n{:process 1 :type :ok :f :dequeue}\n".into(),
-            None,
+            "cas-register",
+            write.replace(":ok", ":fail") + &read_nil,
+            0,
+            "warning: no update was acknowledged",
+        ),
+        ("cas-register", write.to_owned() + read, 0, ""),
+        ("set", add.to_owned(), 3, "nothing was read"),
+        (
+            "set",
+            add.replace(":ok", ":info") + &read.replace(":value 1", ":value []"),
+            3,
+            "no element was acknowledged",
         ),
     ] {
-        let model = format!("--model={model}");
-        let found = support::output_of(&["check", "--json", &model, "-"], &history);
-        assert_eq!(found.status.code(), Some(0), "{found:?}");
-        let line: Value = serde_json::from_slice(&found.stdout).unwrap();
-        let warnings = line["warnings"].as_array().unwrap();
-        assert_eq!(warnings.len(), usize::from(expected.is_some()), "{history}{line}");
-        let found = support::output_of(&["check", &model, "-"], &history);
+        let found = support::output_of(&["check", &format!("--model={model}"), "-"], &history);
         let text = String::from_utf8_lossy(&found.stdout);
-        let warning = text.split_once("warning: ").map(|(_, warning)| warning);
-        assert_eq!(warning.is_some(), expected.is_some(), "{text}");
-        assert!(
-            warning
-                .unwrap_or_default()
-                .starts_with(expected.unwrap_or_default()),
+        assert_eq!(found.status.code(), Some(code), "{text}");
+        assert!(text.contains(expected), "{text}");
+        assert_eq!(
+            text.contains("warning: "),
+            expected.contains("warning: "),
             "{text}"
         );
     }
@@ -166,7 +167,7 @@ fn several_files_end_with_what_became_of_each() {
     let write = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n";
     let phantom = "{:process 0 :type :invoke :f :read}\n{:process 0 :type :ok :f :read :value 7}\n";
     let (good, bad) = (
-        file("good.edn", write),
+        file("good.edn", WRITE_AND_READ),
         file("bad.edn", &(write.to_owned() + phantom)),
     );
     let expected =

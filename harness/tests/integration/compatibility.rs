@@ -185,7 +185,8 @@ mod e2e {
             };
             let before = runs();
             let hunt = "hunt raft --workload set --nemesis pause --budget 1s --jobs 1 --no-simulator --corpus corpus.json";
-            release.expect(hunt, 0);
+            // The budget ends before the default run, which a pass requires.
+            release.expect(hunt, 3);
             assert_eq!(runs(), before + 1);
 
             release.expect("campaign plan c.toml -o next --night 2026-02-01", 0);

@@ -61,7 +61,7 @@ fn one_guarantee_does_not_pass_by_reversing_the_writes_of_a_process() {
 
 #[test]
 fn the_results_of_updates_must_be_possible() {
-    for (first, second, code) in [(3, 6, 0), (0, 3, 0), (3, 3, 0), (6, 6, 3)] {
+    for (first, second, code) in [(3, 6, 0), (0, 3, 0), (3, 3, 3), (6, 6, 3)] {
         let adds = format!("0 invoke add 3; 0 ok add {first}; 1 invoke add 3; 1 ok add {second}");
         check("--model counter", &adds, code);
     }

@@ -347,26 +347,33 @@ fn a_transfer_that_returns_false_is_rejected() {
 
 #[test]
 fn transactions_without_invocations_keep_the_order_of_their_process() {
-    for (reader, code) in [(3, 1), (4, 0)] {
+    for (reader, code, without_times) in [(3, 1, 1), (4, 0, 3)] {
         let edn = format!(
             "{{:process 3 :type :ok :value [[:w :k 8]]}}\n{{:process {reader} :type :ok :value [[:r :k nil]]}}\n"
         );
         assert_eq!(check(&[], &edn).0, Some(code));
         let plume = format!("w(5,8,3,0)\nr(5,0,{reader},1)\n");
-        assert_eq!(check(&["--consistency", "linearizable"], &plume).0, Some(code));
+        assert_eq!(
+            check(&["--consistency", "linearizable"], &plume).0,
+            Some(without_times)
+        );
     }
 }
 
 #[test]
-fn a_real_time_level_has_a_warning_if_the_format_has_no_times() {
-    for (level, has_warning) in [
+fn a_real_time_level_is_unknown_if_the_format_has_no_times() {
+    for (level, is_unknown) in [
         ("linearizable", true),
         ("strong-snapshot-isolation", true),
         ("strong-session-serializable", false),
     ] {
         let (exit, line) = check(&["--consistency", level], "w(5,8,3,0)\nr(5,0,4,1)\n");
-        let is_reported = line["warnings"].to_string().contains("records no real time");
-        assert_eq!((exit, is_reported), (Some(0), has_warning), "{line}");
+        let is_reported = line["reason"].to_string().contains("records no real time");
+        assert_eq!(
+            (exit, is_reported),
+            (Some(if is_unknown { 3 } else { 0 }), is_unknown),
+            "{line}"
+        );
     }
 }
 

@@ -364,7 +364,12 @@ fn a_witness_that_chooses_a_weaker_model_is_found_out() {
 fn a_line_that_was_cut_off_is_told_by_verify_too() {
     let folder = TempDir::new().unwrap();
     let witness = folder.path().join("w.json");
-    let text = edn(&[("invoke", "write", "1"), ("ok", "write", "1")]) + "{:index 2 :ti";
+    let text = edn(&[
+        ("invoke", "write", "1"),
+        ("ok", "write", "1"),
+        ("invoke", "read", "nil"),
+        ("ok", "read", "1"),
+    ]) + "{:index 4 :ti";
     let history = save(&folder, "history.edn", &text);
     let said = "the last line is truncated and was not checked";
     assert_ends(&check(&["--witness"], &witness, &history), 0, &[said]);

@@ -392,17 +392,12 @@ fn what_cannot_be_judged_is_refused_by_name() {
     refused(
         &["--consistency=eventual"],
         &generate,
-        "`eventual` applies only to sets, counters and",
+        "`eventual` applies only to registers, sets, counters and",
     );
     refused(&["--consistency=session"], &generate, "has its own rule");
     refused(
         &["--model=bank"],
         &generate,
         "the model `bank` has no `generate`, only transfer and read",
-    );
-    refused(
-        &["--consistency=eventual", "--model=register"],
-        &[(0, "write", "1", "ok", "1")],
-        "checked as `register`",
     );
 }

@@ -157,6 +157,21 @@ impl Model {
         self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry])
     }
 
+    /// Whether a call of a built-in model is anything but a read.
+    #[must_use]
+    pub fn may_update(self, call: &Call) -> bool {
+        let is_read = |f: &str| ["r", "read", "get", "contains", "poll"].contains(&f);
+        let reads = |step: &Datum| {
+            step.elements()
+                .and_then(|it| it.first()?.as_name())
+                .is_some_and(is_read)
+        };
+        match call.argument.elements().filter(|_| &*call.f == "txn") {
+            Some(steps) => !steps.into_iter().all(reads),
+            None => !is_read(&call.f),
+        }
+    }
+
     /// Whether a call returned a result that could have been wrong.
     #[must_use]
     pub fn observes(self, call: &Call) -> bool {
@@ -196,6 +211,14 @@ impl Model {
                 .and_then(Datum::elements)
                 .is_some_and(|steps| steps.iter().any(is_read)),
             (Self::Custom(checker), _) => checker.effect(call) != Some(crate::ops::Effect::Writes),
+            // An update may return the count, or whether it changed the set.
+            (Self::BuiltIn(M::Counter), _)
+                if let Some(count @ Datum::Int(_)) = &call.answer
+                    && *count != call.argument =>
+            {
+                true
+            }
+            (Self::BuiltIn(M::Set), _) if matches!(call.answer, Some(Datum::Bool(_))) => true,
             (_, f) => !blind.contains(&f),
         }
     }

@@ -1,7 +1,7 @@
 //! Which exits of a node a disk fault explains.
 
 use super::Disk;
-use crate::process::{Cause, ExitClass, LogMark, UnexpectedExit};
+use crate::process::{Cause, LogMark, UnexpectedExit};
 
 /// Extends the excuse of a healed fault until it is dropped.
 pub(crate) struct GracePeriod(Disk);
@@ -34,36 +34,19 @@ impl Disk {
         GracePeriod(self.clone())
     }
 
-    /// Whether a fault of this disk may account for an exit. That requires a disk that is corrupted or has rejected
-    /// requests. The message of the exit must name that error, or be no crash report and come with a nonzero status.
-    #[must_use]
-    pub fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
-        self.classify(exit).is_some()
-    }
-
-    pub(crate) fn classify(&self, exit: &UnexpectedExit) -> Option<ExitClass> {
+    /// The condition for which its node may exit now: the disk is corrupted, or has rejected requests.
+    pub(crate) fn exit_cause(&self) -> Option<Cause> {
         let state = self.state();
         let has_rejected = state.refusal.is_some() && state.refused > 0 || state.grace_periods > 0;
-        let (is_corrupted, mark) = (state.corrupted, state.logs.clone());
-        drop(state);
-        let cause = match (is_corrupted, has_rejected) {
-            (true, _) => Cause::Corruption,
-            (false, true) => Cause::DiskError,
-            (false, false) => return None,
-        };
-        let recent = mark
-            .as_ref()
-            .map_or_else(|| exit.last_lines.clone(), LogMark::lines);
-        let message = exit.message(&recent);
-        if cause.is_named_by(&message) {
-            return Some(ExitClass::Injected);
-        }
-        let has_logged = !recent.is_empty() || mark.is_some_and(|mark| mark.is_partial);
-        // A shell reports a signal as 128 plus its number.
-        let is_deliberate = exit
-            .status
-            .code()
-            .is_some_and(|code| !matches!(code, 0 | 132..=136));
-        (has_logged && is_deliberate && !message.is_crash_report).then_some(ExitClass::Unexplained)
+        (state.corrupted.then_some(Cause::Corruption)).or(has_rejected.then_some(Cause::DiskError))
+    }
+
+    /// Whether the message of an exit names that condition.
+    pub(crate) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
+        self.exit_cause().is_some_and(|cause| {
+            let mark = self.state().logs.clone();
+            let recent = mark.map_or_else(|| exit.last_lines.clone(), |mark| mark.lines());
+            cause.is_named_by(&exit.message(&recent))
+        })
     }
 }

@@ -1,6 +1,6 @@
 //! Full and failing disks, which reject requests with ENOSPC or EIO.
 //!
-//! A node may continue, or log a message and exit, during the fault or in a grace period after it. Such an exit is
+//! A node may continue, or report the error and exit, during the fault or in a grace period after it. Such an exit is
 //! expected, and the node is restarted. A node may also stay read-only until it is restarted, as RocksDB does, so one
 //! that makes no progress in the grace period is killed and restarted.
 //!
@@ -104,7 +104,9 @@ impl DiskErrors {
                 baseline: None,
                 _grace_period: grace_period,
             }),
-            NodeState::Died(exit) if disk.explains_exit(&exit) => self.restart(arena, node, exit.pid)?,
+            NodeState::Died(exit) if arena.nodes.is_exit_explained(&exit) => {
+                self.restart(arena, node, exit.pid)?;
+            }
             NodeState::Died(exit) => self.after.add_exit(arena, "when its disk was healed", &exit),
             // Another fault keeps it down, and will restart it.
             NodeState::Down => {}
@@ -175,7 +177,7 @@ impl DiskErrors {
             return Ok(());
         }
         self.after.add_exit(arena, "after its disk was healed", exit);
-        match disk.explains_exit(exit) {
+        match arena.nodes.is_exit_explained(exit) {
             true => self.restart(arena, exit.node, exit.pid),
             false => Ok(()),
         }

@@ -23,10 +23,17 @@ const DISTINCT_MAX: usize = 8;
 pub enum ExitClass {
     /// Its message names the error that was injected.
     Injected,
-    /// The system file declares its message.
+    /// The system file declares it.
     Declared,
-    /// Neither is so, but a disk fault, corrupted files or a restart policy may account for it.
-    Unexplained,
+}
+
+/// The exits that a system file declares.
+#[derive(Clone, Debug, Default)]
+pub struct ExpectedExits {
+    /// The patterns of their messages or statuses.
+    pub patterns: Vec<Regex>,
+    /// Whether a node may exit in any way once it has read a corrupted file.
+    pub on_corruption: bool,
 }
 
 /// Exits of a node that were not crashes, and differ only in their numbers.
@@ -49,28 +56,14 @@ pub struct SupervisedExit {
     pub pid: u32,
     /// Its exit status.
     pub status: ExitStatus,
-    /// Whether it may have failed to start, in which case even a crash report is only a warning.
-    pub is_failed_start: bool,
     /// The sizes of stdout and stderr at its start and at its exit.
     pub output: [Position; 2],
 }
 
 impl SupervisedExit {
-    /// Whether the restart policy may account for it.
-    pub(super) fn is_restartable(&self, exit: &UnexpectedExit) -> bool {
-        self.status.code().is_some()
-            && (self.is_failed_start || !exit.message(&exit.last_lines).is_crash_report)
-    }
-
     /// Appends it to the file.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
-        let fields = (
-            &self.name,
-            self.pid,
-            self.status.into_raw(),
-            self.is_failed_start,
-            self.output,
-        );
+        let fields = (&self.name, self.pid, self.status.into_raw(), self.output);
         let line = serde_json::to_string(&fields)? + "\n";
         let mut file = OpenOptions::new().create(true).append(true).open(path)?;
         file.write_all(line.as_bytes())
@@ -89,12 +82,11 @@ impl SupervisedExit {
             return Ok(None);
         }
         *offset += line.len() as u64;
-        let (name, pid, status, is_failed_start, output) = serde_json::from_str(&line)?;
+        let (name, pid, status, output) = serde_json::from_str(&line)?;
         Ok(Some(Self {
             name,
             pid,
             status: ExitStatus::from_raw(status),
-            is_failed_start,
             output,
         }))
     }
@@ -103,10 +95,12 @@ impl SupervisedExit {
 /// What accounts for an exit. It is determined once, because faults heal and logs grow afterward.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Explanation {
-    /// The class according to the faults alone.
-    pub(super) of_fault: Option<ExitClass>,
+    /// Whether its message names an injected error.
+    is_injected: bool,
     pub(super) is_declared: bool,
-    /// Whether the node had read a corrupted file.
+    /// The condition that a fault had caused on the node's disk or in its files.
+    cause: Option<Cause>,
+    /// Whether the node had read a file that was corrupted on a minority.
     pub(super) is_corrupted: bool,
 }
 
@@ -114,33 +108,31 @@ impl Explanation {
     /// Of an undeclared exit, given the FUSE disk and the data directory of its node.
     pub(super) fn of(exit: &UnexpectedExit, disk: Option<&Disk>, data: Option<&DataDirectory>) -> Self {
         let is_corrupted = data.is_some_and(DataDirectory::is_corrupted);
-        let names_error = exit.is_out_of_memory()
-            || is_corrupted && Cause::Corruption.is_named_by(&exit.message(&exit.last_lines));
-        let of_fault = names_error
-            .then_some(ExitClass::Injected)
-            .or_else(|| disk?.classify(exit))
-            // A server without checksums, such as etcd's bbolt, can fail in any way once it has read a corrupted file.
-            .or(is_corrupted.then_some(ExitClass::Unexplained));
         Self {
-            of_fault,
+            is_injected: exit.is_out_of_memory()
+                || is_corrupted && Cause::Corruption.is_named_by(&exit.message(&exit.last_lines))
+                || disk.is_some_and(|disk| disk.explains_exit(exit)),
             is_declared: false,
+            cause: (is_corrupted.then_some(Cause::Corruption)).or_else(|| disk?.exit_cause()),
             is_corrupted,
         }
     }
 
     /// `None` for a crash.
     pub(super) fn class(self) -> Option<ExitClass> {
-        match self.is_declared && self.of_fault != Some(ExitClass::Injected) {
-            true => Some(ExitClass::Declared),
-            false => self.of_fault,
-        }
+        (self.is_injected.then_some(ExitClass::Injected)).or(self.is_declared.then_some(ExitClass::Declared))
+    }
+
+    /// Whether a fault decides when the node is restarted.
+    pub(super) fn is_under_fault(self) -> bool {
+        self.is_injected || self.cause.is_some()
     }
 }
 
 /// What a node may exit with, and what it has exited with.
 #[derive(Debug, Default)]
 pub(super) struct Exits {
-    declared: Vec<Regex>,
+    declared: ExpectedExits,
     /// The file of its supervisor, and how much of it has been read.
     supervised: Option<(PathBuf, u64)>,
     pub(super) recorded: Vec<RecordedExit>,
@@ -165,7 +157,12 @@ impl Exits {
             .into_iter()
             .filter(|_| !is_program_error(exit.status));
         let mut lines = lines.chain([ending.as_str()]);
-        lines.any(|line| self.declared.iter().any(|pattern| pattern.is_match(line)))
+        lines.any(|line| {
+            self.declared
+                .patterns
+                .iter()
+                .any(|pattern| pattern.is_match(line))
+        })
     }
 
     pub(super) fn record(&mut self, exit: &UnexpectedExit, class: ExitClass) {
@@ -194,19 +191,18 @@ impl UnexpectedExit {
 }
 
 impl NodeProcess {
-    /// Sets the patterns of its expected exits, and the file of the [`SupervisedExit`]s, if it has a supervisor.
+    /// Sets its expected exits, and the file of the [`SupervisedExit`]s, if it has a supervisor.
     #[must_use]
-    pub fn with_exits(mut self, declared: Vec<Regex>, supervised: Option<PathBuf>) -> Self {
+    pub fn with_exits(mut self, declared: ExpectedExits, supervised: Option<PathBuf>) -> Self {
         (self.exits.declared, self.exits.supervised) = (declared, supervised.map(|path| (path, 0)));
         self
     }
 
     /// Determines what accounts for an exit, and stores the result.
     pub(super) fn explain(&mut self, exit: &UnexpectedExit) -> Explanation {
-        let explanation = Explanation {
-            is_declared: self.exits.declares(exit),
-            ..Explanation::of(exit, self.disk.as_ref(), self.data.as_ref())
-        };
+        let mut explanation = Explanation::of(exit, self.disk.as_ref(), self.data.as_ref());
+        explanation.is_declared = self.exits.declares(exit)
+            || self.exits.declared.on_corruption && explanation.cause == Some(Cause::Corruption);
         self.exits.explanations.insert(exit.pid, explanation);
         explanation
     }
@@ -231,9 +227,12 @@ mod tests {
     #[test]
     fn a_declared_line_does_not_cover_a_later_crash_report() {
         let exits = Exits {
-            declared: ["lost the quorum", "status 9$"]
-                .map(|it| Regex::new(it).unwrap())
-                .into(),
+            declared: ExpectedExits {
+                patterns: ["lost the quorum", "status 9$"]
+                    .map(|it| Regex::new(it).unwrap())
+                    .into(),
+                on_corruption: false,
+            },
             ..Exits::default()
         };
         assert!(exits.declares(&unexpected_exit(1, "lost the quorum\nbye")));
@@ -253,7 +252,7 @@ mod tests {
                 &unexpected_exit(1, &format!("term {length}")),
                 ExitClass::Declared,
             );
-            exits.record(&unexpected_exit(1, &"x".repeat(length)), ExitClass::Unexplained);
+            exits.record(&unexpected_exit(1, &"x".repeat(length)), ExitClass::Injected);
         }
         assert_eq!(
             (exits.recorded.len(), exits.recorded[0].count),

@@ -13,22 +13,15 @@ use crate::events::matches_path;
 pub(crate) struct LogMark {
     patterns: Vec<PathBuf>,
     lengths: BTreeMap<PathBuf, u64>,
-    /// Whether a log is on the node's FUSE disk. It is not read, because a fault can block or reject that.
-    pub(crate) is_partial: bool,
 }
 
 impl LogMark {
-    /// The current end of these files, whose names may contain `*`.
+    /// The current end of these files, whose names may contain `*`. Those on the FUSE disk are omitted, because a fault can block a read.
     pub(crate) fn new(mut patterns: Vec<PathBuf>, disk: Option<&Disk>) -> Self {
-        let all = patterns.len();
         patterns.retain(|path| disk.is_none_or(|disk| !path.starts_with(disk.data())));
         let files = patterns.iter().flat_map(|pattern| expand(pattern));
         let lengths = files.map(|file| (file.clone(), length(&file))).collect();
-        Self {
-            is_partial: patterns.len() < all,
-            patterns,
-            lengths,
-        }
+        Self { patterns, lengths }
     }
 
     /// The lines that were added to each file since then.

@@ -38,8 +38,6 @@ const PYTHON_DEFECTS: &str = "AttributeError|TypeError|NameError|UnboundLocalErr
 #[derive(Debug)]
 pub(crate) struct Message<'a> {
     pub(crate) lines: Vec<&'a str>,
-    /// Whether the runtime or the kernel ended the process, and not its own code.
-    pub(crate) is_crash_report: bool,
     /// Whether the report shows an invalid instruction, memory access or reference.
     pub(crate) is_defect: bool,
 }
@@ -65,7 +63,6 @@ impl<'a> Message<'a> {
                 .chain(report.unwrap_or(recent))
                 .map(String::as_str)
                 .collect(),
-            is_crash_report: is_defect || report.is_some(),
             is_defect,
         }
     }

@@ -37,7 +37,7 @@ pub use byzantine::ByzantineStatus;
 pub(crate) use cause::Cause;
 pub use clock::{Bounds, ClockClaim, ClockCommand, ClockControl, ClockReading};
 pub use descendants::Exited;
-pub use exits::{ExitClass, RecordedExit, SupervisedExit};
+pub use exits::{ExitClass, ExpectedExits, RecordedExit, SupervisedExit};
 pub(crate) use log_mark::{LogMark, matches_log};
 pub use log_tail::{fatal_message, last_lines, reason_for_exit, without_colors};
 pub(crate) use memory::LATE_EXIT;

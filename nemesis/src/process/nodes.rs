@@ -227,7 +227,7 @@ impl NodeProcesses {
     /// Whether a node may remain down after this exit. After a disk or memory fault, it must have been restarted.
     fn is_expected(&self, exit: &UnexpectedExit) -> bool {
         let explanation = self.explanation(exit);
-        explanation.is_corrupted || explanation.is_declared
+        explanation.is_declared || explanation.is_corrupted && explanation.class().is_some()
     }
 
     fn explanation(&self, exit: &UnexpectedExit) -> Explanation {
@@ -242,7 +242,7 @@ impl NodeProcesses {
         self.nodes().into_iter().flat_map(of).flatten().collect()
     }
 
-    /// Whether corrupted files can have affected a node. Its exits are then expected.
+    /// Whether corrupted files can have affected a node.
     #[must_use]
     pub fn is_corrupted(&self, node: Node) -> bool {
         self.data(node).is_some_and(|data| data.is_corrupted())

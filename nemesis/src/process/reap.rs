@@ -90,8 +90,7 @@ impl NodeProcess {
             };
             let last_lines = self.output.last_lines_between(&self.logs, exit.output);
             let unexpected = self.unexpected_exit(exit.pid, Some(exit.name.clone()), exit.status, last_lines);
-            let of_policy = exit.is_restartable(&unexpected).then_some(ExitClass::Unexplained);
-            let Some(class) = self.explain(&unexpected).class().or(of_policy) else {
+            let Some(class) = self.explain(&unexpected).class() else {
                 return Ok(Some(unexpected));
             };
             self.exits.record(&unexpected, class);
@@ -119,9 +118,8 @@ impl NodeProcess {
             self.state = State::Down;
             return ProcessError::NotRunning(self.node);
         }
-        // A fault restarts the node whose exit it excuses.
         self.restart_at =
-            (is_declared && explanation.of_fault.is_none()).then(|| Instant::now() + RESTART_DELAY);
+            (is_declared && !explanation.is_under_fault()).then(|| Instant::now() + RESTART_DELAY);
         self.state = State::Died(unexpected.clone());
         ProcessError::Died(Box::new(unexpected))
     }

@@ -74,7 +74,9 @@ pub trait System: Send + Sync {
 
     /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
     fn has_election_safety(&self) -> bool {
-        self.spec().is_some_and(|spec| spec.election_safety)
+        let has_terms = || self.properties().has_leader && self.properties().driver.reports_election_terms();
+        self.spec()
+            .is_some_and(|spec| spec.election_safety.unwrap_or_else(has_terms))
     }
 
     /// Whether [`Properties::has_sessions`] is set, or its driver has sessions.

@@ -46,7 +46,7 @@ class Status:
 
     role: str
     term: int = 0
-    """Its election term, or 0 if it has none. Two leaders of one term are reported."""
+    """Its election term, or 0 if it has none. Two leaders of one term are a violation."""
 
 
 class Node(str):

@@ -95,7 +95,9 @@ fn check_banks(input: &RuleInput<'_, impl Source>, may_overdraw: bool) -> Result
         }
         // A history without any read already has a warning.
         if (bank.reads > 0 || banks.list.len() > 1) && !bank.has_accounts {
-            findings.warn("no read of some bank returned an account, so its total was not checked");
+            findings.inconclusive(|| {
+                "no read of some bank returned an account, so its total was not checked".to_owned()
+            });
         }
         let Some(total) = certain.or_else(|| bank.usual_total()) else {
             continue;

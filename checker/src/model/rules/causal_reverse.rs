@@ -16,7 +16,9 @@ pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop>
     }
     let mut ops = parts.iter().flat_map(|part| &part.ops);
     if !ops.any(|op| matches!(&op.op, Op::Read(all) if !all.is_empty())) {
-        findings.warn("no read returned an element, so the order of additions was not checked");
+        findings.inconclusive(|| {
+            "no read returned an element, so the order of additions was not checked".to_owned()
+        });
     }
     Ok(findings.report(parts.len()))
 }

@@ -25,7 +25,9 @@ pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop>
     }
     let mut steps = (parts.iter().flat_map(|part| &part.ops)).flat_map(|op| op.op.iter());
     if !steps.any(|step| matches!(*step, Step::Read(_, seen) if seen != 0)) {
-        findings.warn("no read returned a written value, so the order of writes was not checked");
+        findings.inconclusive(|| {
+            "no read returned a written value, so the order of writes was not checked".to_owned()
+        });
     }
     Ok(findings.report(parts.len()))
 }

@@ -40,7 +40,7 @@ pub(in crate::model) fn check(input: &RuleInput<'_>) -> Result<RuleReport, Stop>
         }
     }
     if has_reads && !has_subkeys {
-        findings.warn("no read found a subkey, so their order was not checked");
+        findings.inconclusive(|| "no read found a subkey, so their order was not checked".to_owned());
     }
     Ok(findings.report(1))
 }

@@ -213,7 +213,7 @@ fn an_indeterminate_transaction_commits_all_of_its_sends_or_none() {
 
 #[test]
 fn the_sends_of_an_indeterminate_transaction_keep_their_order() {
-    let txn = info(5, "txn", "[[:send 1 :a] [:send 1 :b]]");
+    let txn = send(2, 0, ":c") + &poll(2, "2 [[0 :c]]") + &info(5, "txn", "[[:send 1 :a] [:send 1 :b]]");
     assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :a] [1 :b]]")]), "valid");
     assert_eq!(kafka(&[&txn, &poll(1, "1 [[0 :b] [1 :a]]")]), "reordered");
     let half = op(
@@ -419,7 +419,7 @@ fn an_impossible_empty_response_is_found_without_a_search() {
 }
 
 #[test]
-fn a_history_that_cannot_violate_its_rule_has_a_warning() {
+fn a_history_that_cannot_violate_its_rule_is_unknown() {
     let read = |value| op(1, "read", "nil", "ok", value).repeat(2);
     let polled = poll(1, "1 [[0 :a]]");
     let bank = |key: u32| op(1, "read", &format!("nil :key {key}"), "ok", "{:a 0}").repeat(2);
@@ -446,8 +446,9 @@ fn a_history_that_cannot_violate_its_rule_has_a_warning() {
             send(1, 0, ":a") + &polled,
         ),
     ] {
-        let warnings = |text: &str| report(model, &[text]).warnings.len();
-        assert_eq!((warnings(&weak), warnings(&strong)), (1, 0), "{model}");
+        let verdict = |text: &str| report(model, &[text]).verdict;
+        assert!(matches!(verdict(&weak), RuleVerdict::Unknown(_)), "{model}");
+        assert_eq!(verdict(&strong), RuleVerdict::Valid, "{model}");
     }
 }
 

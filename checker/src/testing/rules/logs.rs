@@ -145,6 +145,7 @@ fn a_correct_broker_always_passes() {
         let report = run_rule(&calls, &marks);
         match report.verdict {
             RuleVerdict::Valid => valid += 1,
+            RuleVerdict::Unknown(why) if why.starts_with("no send was acknowledged") => {}
             RuleVerdict::Unknown(_) => {
                 let is_unseen = |(name, count): &(&str, u64)| *name == "unseen" && *count > 0;
                 assert!(report.counts.iter().any(is_unseen), "seed {seed}: {calls:#?}");

@@ -41,7 +41,7 @@ pub fn of_test(test: &Test) -> Result<Build> {
         catalog::provide(test.system()?, test.program())?;
         container::provide(test)?;
     }
-    let output = fetch::version_output(test.system()?, test.program());
+    let output = fetch::version_output(test.system()?, test.program())?;
     current(test, output.as_deref())
 }
 

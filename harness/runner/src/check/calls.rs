@@ -111,11 +111,7 @@ pub fn judge(
         Model::BuiltIn(model) => by_built_in(read, calls, file, model, consistency, options)?,
         Model::Custom(checker) => rules::by_custom(read, calls, file, checker, options)?,
     };
-    if judged.verdict == ClaimVerdict::Valid && judged.warnings.is_empty() {
-        judged
-            .warnings
-            .extend(observations::of_calls(calls, model).map(str::to_owned));
-    }
+    judged.weaken(observations::of_calls(calls, model));
     Ok((model, judged))
 }
 

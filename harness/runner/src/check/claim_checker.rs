@@ -64,7 +64,7 @@ pub trait ClaimChecker {
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions);
 
     /// A violation of what every system guarantees, whatever its read modes claim.
-    fn invariant_violation(&self, _system: &str) -> Option<(Claim, Counterexample)> {
+    fn invariant_violation(&self, _system: &str, _limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
         None
     }
 }

@@ -135,7 +135,7 @@ pub(super) fn check_claims_with(
             }
         }
     }
-    let invariant = checker.invariant_violation(&test.system);
+    let invariant = checker.invariant_violation(&test.system, limits);
     let invariant = invariant.map(|(claim, counterexample)| (claim, Some(counterexample)));
     let mut checked = Checked::default();
     for (claim, counterexample) in by_mode.into_values().chain(joint).chain(invariant) {
@@ -421,7 +421,7 @@ mod tests {
         }
         let options = TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap();
         let test = crate::config::configure(options).unwrap();
-        let limits = JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(load_end_ns));
+        let limits = JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(load_end_ns), None);
         let checked = check_claims(&test, &RunHistory::of_registers(history), &limits).unwrap();
         let figures = &checked.claims[1].staleness;
         assert_eq!((figures.reads, figures.stale_per_million), (2 * OK_OPS_MIN, 1e6));

@@ -12,7 +12,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Anomaly, Level, LevelVerdict, Report, check_transactions};
-use splitbrain_reports::results::{ClaimVerdict, Counterexample};
+use splitbrain_reports::results::Counterexample;
 
 use super::isolation::{judged_by, limits, shown};
 use super::memory::WithinRoom;
@@ -131,11 +131,7 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
         }),
         None => return None,
     };
-    if judged.verdict == ClaimVerdict::Valid && judged.warnings.is_empty() {
-        judged
-            .warnings
-            .extend(observations::unless(has_reads(txns)).map(str::to_owned));
-    }
+    judged.weaken(observations::unless(has_reads(txns)));
     if !txns.has_times() && txns.initial().is_none() {
         super::calls::note_no_times(file);
     }

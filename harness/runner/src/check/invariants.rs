@@ -13,7 +13,7 @@ use super::results;
 pub struct Rule {
     /// What stands in place of a read mode: `numbering is not unique`.
     pub of: &'static str,
-    claim: &'static str,
+    pub(super) claim: &'static str,
     promise: &'static str,
     anomaly: &'static str,
 }
@@ -24,6 +24,14 @@ pub const NUMBERING: Rule = Rule {
     claim: "unique",
     promise: "every acknowledged write has a unique version",
     anomaly: "shared-version",
+};
+
+/// Acknowledged writes of registers survive, whatever the read modes claim.
+pub(crate) const DURABILITY: Rule = Rule {
+    of: "durability",
+    claim: "complete",
+    promise: "every acknowledged write, or a later one, is in some final read",
+    anomaly: "lost-write",
 };
 
 /// Nodes that are equally far are equal.
@@ -67,7 +75,7 @@ pub const ELECTION: Rule = Rule {
 };
 
 /// Those that every system claims.
-pub const RULES: [Rule; 4] = [NUMBERING, REPLICATION, RECOVERY, AVAILABILITY];
+pub const RULES: [Rule; 5] = [NUMBERING, DURABILITY, REPLICATION, RECOVERY, AVAILABILITY];
 
 impl Rule {
     /// Whether a claim is this rule. A read mode may have the same name.

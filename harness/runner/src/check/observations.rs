@@ -1,43 +1,119 @@
-//! Whether a history that holds together tells anything: where nothing was read, no answer could have been wrong.
+//! Whether a valid history could have been invalid.
 
-use splitbrain_checker::call::Calls;
+use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_reports::results::ClaimVerdict;
 
+use super::Judged;
 use crate::workload::Model;
 
-/// What is wrong with a verdict on a history in which no op saw anything.
-const NOTHING_READ: &str =
-    "nothing was read: no op returned a result that could have been wrong, so this verdict is weak evidence";
-const NO_DECLARED_READ: &str =
-    "nothing was read by an op that the model declares as a read, so this verdict may be weak evidence";
-/// The same where some cas were answered.
-const ONLY_CAS: &str = "no read completed: only cas results could have been wrong, so this verdict is weaker evidence than \
-     usual";
-
-/// What is wrong with a verdict on registers that hold together; `None` where some read returned.
-pub(super) fn of_registers(history: &History) -> Option<&'static str> {
-    let is_read = |op: &Op| op.outcome == Outcome::Ok && op.action == Action::Read;
-    if history.ops.iter().any(is_read) {
-        return None;
-    }
-    // That a cas found another value is an answer too.
-    let is_answered = |op: &Op| op.outcome != Outcome::Info && matches!(op.action, Action::Cas { .. });
-    let has_cas = history.ops.iter().any(is_answered);
-    Some(if has_cas { ONLY_CAS } else { NOTHING_READ })
+/// Why a valid verdict is weak evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Weakness {
+    NothingRead,
+    /// The same for a model of another crate, whose other operations may have returned results that were checked.
+    NoDeclaredRead,
+    OnlyCas,
+    /// The reads could have shown only a value that nobody wrote.
+    NoUpdate,
+    /// The same for a set, whose only other property is that elements stay.
+    NoElement,
 }
 
-/// What is wrong with a verdict on calls that are valid; `None` if something was read.
-pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<&'static str> {
-    let weakness = unless(calls.calls.iter().any(|call| model.observes(call)))?;
-    // Its other operations may have returned results that were checked.
-    Some(if matches!(model, Model::Custom(_)) {
-        NO_DECLARED_READ
+impl Weakness {
+    /// Whether the history could not have failed.
+    pub(super) fn is_vacuous(self) -> bool {
+        matches!(self, Self::NothingRead | Self::NoElement)
+    }
+
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Self::NothingRead => "nothing was read: no op returned a result that could have been wrong",
+            Self::NoDeclaredRead => {
+                "nothing was read by an op that the model declares as a read, so this verdict may be weak evidence"
+            }
+            Self::OnlyCas => {
+                "no read completed: only cas results could have been wrong, so this verdict is weaker evidence than usual"
+            }
+            Self::NoUpdate => "no update was acknowledged, so none could have been lost",
+            Self::NoElement => "no element was acknowledged or read, so none could have been lost",
+        }
+    }
+}
+
+impl Judged {
+    /// Makes a valid verdict unknown if the history could not have failed, and otherwise adds a warning.
+    pub(super) fn weaken(&mut self, weakness: Option<Weakness>) {
+        match weakness.filter(|_| self.verdict == ClaimVerdict::Valid) {
+            Some(it) if it.is_vacuous() => {
+                (self.verdict, self.reason) = (ClaimVerdict::Unknown, it.text().to_owned());
+            }
+            Some(it) if !self.warnings.iter().any(|known| known == it.text()) => {
+                self.warnings.push(it.text().to_owned());
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(super) fn of_registers(history: &History) -> Option<Weakness> {
+    let has = |test: &dyn Fn(&Op) -> bool| history.ops.iter().any(test);
+    if has(&|op| op.outcome == Outcome::Ok && op.action == Action::Read) {
+        let has_update = has(&|op| op.outcome == Outcome::Ok && op.action != Action::Read);
+        return (!has_update).then_some(Weakness::NoUpdate);
+    }
+    // A cas that finds another value has a result too.
+    let has_cas = has(&|op| op.outcome != Outcome::Info && matches!(op.action, Action::Cas { .. }));
+    Some(if has_cas {
+        Weakness::OnlyCas
     } else {
-        weakness
+        Weakness::NothingRead
     })
 }
 
-/// What is wrong with a verdict, unless somebody was told something.
-pub(super) fn unless(is_told: bool) -> Option<&'static str> {
-    (!is_told).then_some(NOTHING_READ)
+/// The kinds of evidence that the calls of a history have provided so far.
+#[derive(Default)]
+pub(super) struct Evidence {
+    has_read: bool,
+    has_update: bool,
+    has_element: bool,
+}
+
+impl Evidence {
+    pub(super) fn add(&mut self, call: &Call, model: Model) {
+        let is_ok = call.outcome == Outcome::Ok;
+        // A streamed read lacks its result if that is a long list.
+        let has_element = call
+            .answer
+            .as_ref()
+            .is_none_or(|it| it.elements().is_some_and(|it| !it.is_empty()));
+        self.has_read |= model.observes(call);
+        self.has_update |= is_ok && model.may_update(call);
+        self.has_element |= is_ok && has_element;
+    }
+
+    /// Once this is `None`, further calls do not change it.
+    pub(super) fn weakness(&self, model: Model) -> Option<Weakness> {
+        match model.built_in() {
+            None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
+            Some(_) if !self.has_read => Some(Weakness::NothingRead),
+            Some(_) if self.has_update => None,
+            Some(_) if model.is_set() && !self.has_element => Some(Weakness::NoElement),
+            Some(_) => Some(Weakness::NoUpdate),
+        }
+    }
+}
+
+pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<Weakness> {
+    let mut evidence = Evidence::default();
+    for call in &calls.calls {
+        evidence.add(call, model);
+        evidence.weakness(model)?;
+    }
+    evidence.weakness(model)
+}
+
+/// The weakness of a history, given whether any operation returned a result.
+pub(super) fn unless(is_observed: bool) -> Option<Weakness> {
+    (!is_observed).then_some(Weakness::NothingRead)
 }

@@ -63,6 +63,9 @@ pub struct JudgeOptions {
     /// When the load of the run ended, if that is known.
     #[arg(skip)]
     load_end_ns: Option<u64>,
+    /// From when the reads of registers show their final state, because the run has waited for it.
+    #[arg(skip)]
+    pub(crate) final_state_ns: Option<u64>,
 }
 
 impl JudgeOptions {
@@ -81,13 +84,18 @@ impl JudgeOptions {
             until: None,
             is_of_run: true,
             load_end_ns: None,
+            final_state_ns: None,
         }
         .for_part(1)
     }
 
-    /// The same, for a run whose load ended at this time.
-    pub(crate) fn with_load_end(self, load_end_ns: Option<u64>) -> Self {
-        Self { load_end_ns, ..self }
+    /// The same, for a run whose load ended at this time, and whose registers had converged by `final_state_ns`.
+    pub(crate) fn with_load_end(self, load_end_ns: Option<u64>, final_state_ns: Option<u64>) -> Self {
+        Self {
+            load_end_ns,
+            final_state_ns,
+            ..self
+        }
     }
 
     /// Whether an operation that was invoked at this time is part of the load, as opposed to a final read.

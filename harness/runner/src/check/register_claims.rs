@@ -1,8 +1,8 @@
 //! Checks claims on the compact history of registers.
 
-use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::consistency::{Consistency, FinalState, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_checker::history::{Action, History};
+use splitbrain_checker::history::{Action, History, VersionScope};
 use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
@@ -11,7 +11,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 use super::anomaly_names::Naming;
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::explanation::Explanation;
-use super::invariants::judge_numbering;
+use super::invariants::{DURABILITY, judge_numbering};
 use super::sessions::{clients_moved, is_reportable};
 use super::{JudgeOptions, registers, results};
 use crate::config::catalog;
@@ -43,6 +43,30 @@ impl<'a> RegisterClaims<'a> {
         })
     }
 
+    /// What the final reads show, if the run has waited for its registers to converge.
+    fn final_state<'p>(&self, part: &'p History, limits: &JudgeOptions) -> Option<FinalState<'p>> {
+        let versions = self.ordered.versions.unwrap_or(VersionScope::None);
+        Some(FinalState::new(part, versions, limits.final_state_ns?))
+    }
+
+    /// A lost write that no claim has reported.
+    fn check_durability(&self, system: &str, limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
+        let mut claims = self
+            .context
+            .modes
+            .iter()
+            .filter_map(|mode| catalog::model(&mode.claim).ok());
+        claims
+            .all(|claim| !claim.implies(Consistency::Eventual))
+            .then_some(())?;
+        let lost = self.final_state(&self.ordered.history, limits)?.losses().next()?;
+        let found = Counterexample {
+            model: DURABILITY.claim.to_owned(),
+            ..results::counterexample(&lost, DURABILITY.of, Consistency::Eventual)
+        };
+        Some((DURABILITY.broken(system, lost.reason, found.ops.clone()), found))
+    }
+
     /// Each check of registers has the whole time limit.
     fn models<'p>(&self, part: &'p History, limits: &JudgeOptions) -> Models<'p> {
         Models::new(
@@ -55,7 +79,22 @@ impl<'a> RegisterClaims<'a> {
 
 impl ClaimChecker for RegisterClaims<'_> {
     fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
-        let (model, part) = (catalog::model(claim)?, self.part(modes));
+        let (mut model, part) = (catalog::model(claim)?, self.part(modes));
+        if let (Consistency::Eventual, Some(state)) = (model, self.final_state(&part, limits)) {
+            match state.divergences().next() {
+                Some(found) => {
+                    return Ok(Finding {
+                        verdict: ClaimVerdict::Invalid,
+                        reason: found.reason.clone(),
+                        allowed: Vec::new(),
+                        anomaly: Some(found.class.name().to_owned()),
+                        shape: None,
+                        counterexample: Some(results::counterexample(&found, "", model)),
+                    });
+                }
+                None => model = Consistency::Legal,
+            }
+        }
         let naming = Naming::new(&self.ordered.history, self.ordered.versions, self.context.modes);
         let versions = self.ordered.versions.unwrap_or_default();
         // Each check of registers has the whole time limit.
@@ -106,13 +145,14 @@ impl ClaimChecker for RegisterClaims<'_> {
         }
     }
 
-    fn invariant_violation(&self, system: &str) -> Option<(Claim, Counterexample)> {
-        judge_numbering(
-            system,
-            self.context.is_user_system,
-            self.recorded,
-            self.context.versions,
-        )
+    fn invariant_violation(&self, system: &str, limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
+        let Context {
+            is_user_system,
+            versions,
+            ..
+        } = self.context;
+        judge_numbering(system, is_user_system, self.recorded, versions)
+            .or_else(|| self.check_durability(system, limits))
     }
 }
 

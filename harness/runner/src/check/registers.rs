@@ -32,11 +32,7 @@ pub fn judge_registers(
         true => Judged::unknown(0, "there are no ops to check"),
         false => check(history, versions, naming, mode, consistency, options),
     };
-    if checked.verdict == ClaimVerdict::Valid {
-        checked
-            .warnings
-            .extend(observations::of_registers(history).map(str::to_owned));
-    }
+    checked.weaken(observations::of_registers(history));
     checked.read_mode = mode.map(str::to_owned);
     checked
 }

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use splitbrain_checker::call::{Call, Calls};
-use splitbrain_checker::codec::{Content, Format, Imported};
+use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{
@@ -17,7 +17,7 @@ use splitbrain_reports::results::ClaimVerdict;
 use super::calls::has_unordered_sessions;
 use super::counterexample::{bad_call, counterexample};
 use super::explanation::Explanation;
-use super::{JudgeOptions, Judged, observations};
+use super::{JudgeOptions, Judged};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
@@ -33,19 +33,6 @@ pub fn held_to(model: Model, consistency: &'static str, options: &JudgeOptions) 
     }
 }
 
-/// That `eventual` is asked for of calls alone.
-pub fn admits(read: &Imported, file: &Path, options: &JudgeOptions) -> Result<()> {
-    match &read.content {
-        Content::Native(_) if options.is_eventual() => Err(Failure::Usage(format!(
-            "{} contains registers, but `{EVENTUAL}` applies only to sets, counters and queues: a later \
-             write hides whether an earlier one arrived; check it for `legal` or another model from \
-             `splitbrain list models`",
-            file.display()
-        ))),
-        _ => Ok(()),
-    }
-}
-
 /// Judges calls by the rule of their model, or for what is there in the end; `None` where neither is asked for.
 pub fn judge(
     read: &Imported,
@@ -58,9 +45,10 @@ pub fn judge(
     let usage = |message: String| Err(Failure::Usage(message));
     let check = match (options.is_eventual(), model.has_rule()) {
         (false, false) => return Ok(None),
+        (true, _) if matches!(model, BuiltIn::Register | BuiltIn::CasRegister) => return Ok(None),
         (true, _) if !model.is_eventual() => {
             return usage(format!(
-                "`{EVENTUAL}` applies only to sets, counters and `--model queue`, but {} is checked as `{model}`; \
+                "`{EVENTUAL}` applies only to registers, sets, counters and `--model queue`, but {} is checked as `{model}`; \
                  omit --consistency",
                 file.display()
             ));
@@ -216,15 +204,13 @@ pub(super) fn by_custom(
 }
 
 pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
-    let checked = (calls.calls.len(), observations::of_calls(calls, model));
-    of_excerpt(calls, checked, report, rule, model, is_named)
+    of_excerpt(calls, calls.calls.len(), report, rule, model, is_named)
 }
 
-/// The same if `calls` need only include the counterexample. The history has `ops` operations, and `weakness` says why a
-/// valid verdict would be weak evidence.
+/// The same if `calls` need only include the counterexample. The history has `ops` operations.
 pub(super) fn of_excerpt(
     calls: &Calls,
-    (ops, weakness): (usize, Option<&str>),
+    ops: usize,
     report: RuleReport,
     rule: &str,
     model: Model,
@@ -253,10 +239,7 @@ pub(super) fn of_excerpt(
     };
     let mut kind = None;
     match verdict {
-        RuleVerdict::Valid => {
-            judged.warnings = warnings;
-            judged.warnings.extend(weakness.map(str::to_owned));
-        }
+        RuleVerdict::Valid => judged.warnings = warnings,
         RuleVerdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
         RuleVerdict::Invalid(violation) => {
             let found = &violation.counterexample;

@@ -529,7 +529,7 @@ mod tests {
                 let claim = claims::split(mode.claim).0;
                 let is_level = claim.parse::<splitbrain_isolation::Level>().is_ok();
                 assert!(
-                    catalog::model(claim).is_ok() || is_level || claim == crate::workload::ops::EVENTUAL,
+                    catalog::model(claim).is_ok() || is_level,
                     "{} of {}",
                     mode.name,
                     system.name()

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use regex_lite::Regex;
+use splitbrain_nemesis::process::ExpectedExits;
 use splitbrain_systems::SystemSpec;
 
 use super::catalog;
@@ -65,10 +66,15 @@ fn patterns(file: &SystemSpec, key: &str, patterns: &[String]) -> Result<Vec<Reg
 }
 
 impl Test {
-    /// The patterns of the exits that its system file declares.
-    pub(crate) fn expected_exits(&self) -> Result<Vec<Regex>> {
-        let compile = |file: &SystemSpec| patterns(file, "expected-exits", &file.expected_exits);
-        self.spec().map_or(Ok(Vec::new()), compile)
+    /// The exits that its system file declares.
+    pub(crate) fn expected_exits(&self) -> Result<ExpectedExits> {
+        let Some(file) = self.spec() else {
+            return Ok(ExpectedExits::default());
+        };
+        Ok(ExpectedExits {
+            patterns: patterns(file, "expected-exits", &file.expected_exits)?,
+            on_corruption: file.exits_on_corruption,
+        })
     }
 
     /// Whether it has no clients and no history, only a suite.

@@ -14,7 +14,8 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::time::Duration;
 
 use splitbrain_systems::{Released, Source, System, SystemSpec};
 
@@ -22,8 +23,11 @@ pub use pins::ALLOW_UNPINNED;
 pub(crate) use pins::sha256;
 
 use crate::failure::{Failure, Result};
-use crate::output;
+use crate::{output, subprocess};
 use tools::{only_file, run, unpack_failed};
+
+/// A JVM needs several seconds on a busy host.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The environment variable that names the cache directory.
 pub const CACHE: &str = splitbrain_systems::CACHE;
@@ -60,11 +64,10 @@ fn provide_selected(system: &dyn System) -> Result<()> {
     };
     let wanted = released.release.version;
     let installed = released.installed();
-    let is_installed = || {
-        installed.properties().program.missing(None).is_none()
-            && version(installed, None).as_deref() == Some(wanted)
-    };
-    if released.is_there() || !is_installed() {
+    let is_installed = !released.is_there()
+        && installed.properties().program.missing(None).is_none()
+        && version(installed, None)?.as_deref() == Some(wanted);
+    if !is_installed {
         check_origin(system.name(), released)?;
         if !released.is_there() {
             let dir = released.folder.display();
@@ -96,7 +99,7 @@ fn check_origin(name: &str, released: &Released) -> Result<()> {
 /// # Errors
 /// [`Failure::Host`] if it differs from the version in the system's name.
 pub fn about_to_run(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
-    checked_version(system, version_output(system, program).as_deref())
+    checked_version(system, version_output(system, program)?.as_deref())
 }
 
 /// The same, given the output of the version command.
@@ -124,17 +127,26 @@ pub(crate) fn checked_version(system: &dyn System, output: Option<&str>) -> Resu
 }
 
 /// The version that a system's program reports, if any.
-#[must_use]
-pub fn version(system: &dyn System, program: Option<&Path>) -> Option<String> {
-    reported_version(system, version_output(system, program).as_deref())
+fn version(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
+    Ok(reported_version(
+        system,
+        version_output(system, program)?.as_deref(),
+    ))
 }
 
 /// The output of the version command, if the system has one. It is empty if the command cannot be run.
-pub(crate) fn version_output(system: &dyn System, program: Option<&Path>) -> Option<String> {
-    let mut command = system.properties().program.version_command(program)?;
-    let output = command.stdin(Stdio::null()).output();
-    let bytes = output.map(|it| [it.stdout, it.stderr].concat());
-    Some(String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned())
+pub(crate) fn version_output(system: &dyn System, program: Option<&Path>) -> Result<Option<String>> {
+    let Some(mut command) = system.properties().program.version_command(program) else {
+        return Ok(None);
+    };
+    match subprocess::output_within(&mut command, splitbrain_clock::real(VERSION_TIMEOUT)) {
+        Ok((None, _)) => Err(Failure::Usage(format!(
+            "the `version-command` of {} did not exit within {} s; make it print the version and exit, or remove it",
+            system.name(),
+            VERSION_TIMEOUT.as_secs()
+        ))),
+        result => Ok(Some(result.unwrap_or_default().1)),
+    }
 }
 
 /// The version in that output, or else the one that the system file installs.

@@ -14,7 +14,8 @@ use tokio::time;
 
 use super::errors::Request;
 use super::response::{interpret, perform};
-use super::service::{Attempt, Cause, Operation};
+use super::service::{Attempt, Cause, LateResponse, Operation};
+use super::session::Exchanged;
 use super::{Load, NodeSession, Pace};
 use crate::failure::Failure;
 use crate::history::{Event, Response};
@@ -137,10 +138,14 @@ impl Client {
         self.session.node()
     }
 
-    /// Whether its node responds, but only with refusals that its role allows. Such a node takes no part in the final reads.
-    pub(crate) fn is_at_standby(&self) -> bool {
+    /// Whether its node responds to this operation, but only with refusals that its role allows.
+    pub(super) fn is_at_standby(&self, op: &Op) -> bool {
         let role = self.load.view.get().and_then(|view| view.is_leader(self.node()));
-        !self.is_unanswered && self.load.service.is_standby(self.node(), role)
+        !self.is_unanswered
+            && self
+                .load
+                .service
+                .is_standby(self.node(), role, Some(self.operation(op)))
     }
 
     fn operation(&self, op: &Op) -> Operation {
@@ -160,42 +165,69 @@ impl Client {
         Some(Op::register(request))
     }
 
-    /// Records the error of a request, and whether its node served it.
-    fn account_for(&mut self, op: &Op, (node, invoked_ns): (usize, u64), completion: &Completion) {
-        let load = &*self.load;
-        // A failed comparison is an ordinary result.
-        let is_result = matches!(
-            completion.error,
-            Some(ErrorCode::PRECONDITION_FAILED | ErrorCode::KEY_DOES_NOT_EXIST)
-        );
-        let cause = match completion.error.filter(|_| !is_result) {
-            None => None,
-            // Some drivers report a compare-and-set that lost a race as an abort.
-            Some(ErrorCode::ABORT)
-                if completion.reply.is_some() && matches!(op.action(), Action::Cas { .. }) =>
-            {
-                None
-            }
-            Some(ErrorCode::TXN_CONFLICT) => Some(Cause::Conflict),
-            Some(code) if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),
-            Some(_) => Some(Cause::Unknown),
+    /// Sends the request of an operation, and records its error.
+    async fn exchange(&mut self, op: &Op, invoked_ns: u64) -> Exchanged {
+        let (load, node, operation) = (Arc::clone(&self.load), self.node(), self.operation(op));
+        let factor = if op.effect == Effect::Reads {
+            load.read_timeouts()
+        } else {
+            1
         };
+        let timeout = self.session.timeout().saturating_mul(factor);
+        let longer = load.service.probe_timeout(node, operation, invoked_ns);
+        let exchanged = self
+            .session
+            .call_within(op, timeout.max(longer.unwrap_or_default()))
+            .await;
+        let duration = Duration::from_nanos(load.pen.clock().now_ns().saturating_sub(invoked_ns));
+        let completion = &exchanged.completion;
+        if longer.is_some() && duration > timeout && cause(op, completion).is_none() {
+            let phrase = format!("a success after {:.1} s", duration.as_secs_f64());
+            load.service.record_late(
+                node,
+                operation,
+                invoked_ns,
+                LateResponse {
+                    phrase,
+                    is_success: true,
+                },
+            );
+        } else {
+            self.account_for(op, (node, invoked_ns, duration), completion);
+        }
+        self.is_unanswered = super::final_reads::is_unanswered(completion.error);
+        exchanged
+    }
+
+    /// Records the error of a request, and whether its node served it.
+    fn account_for(
+        &mut self,
+        op: &Op,
+        (node, invoked_ns, duration): (usize, u64, Duration),
+        completion: &Completion,
+    ) {
+        let load = &*self.load;
         let operation = self.operation(op);
         load.service.record(&Attempt {
             node,
             operation,
             key: op.as_register().map(|request| request.key.0),
             invoked_ns,
-            duration: Duration::from_nanos(load.pen.clock().now_ns().saturating_sub(invoked_ns)),
+            duration,
             is_leader: load.view.get().and_then(|view| view.is_leader(node)),
             receiver: self.session.receiver(node),
-            error: cause.map(|cause| (completion.text.as_str(), cause)),
+            error: cause(op, completion).map(|cause| (completion.text.as_str(), cause)),
         });
         if !completion.text.is_empty() {
             load.errors.count(&completion.text);
         }
-        if completion.error.is_none() || is_result {
+        if completion.error.is_none_or(is_result) {
             return;
+        }
+        if completion.is_too_large() {
+            load.errors
+                .oversized
+                .get_or_init(|| format!("`{}` failed: {}", op.f, completion.text));
         }
         let request = Request {
             process: self.process.0,
@@ -260,14 +292,7 @@ impl Client {
                 time::sleep(duration).await;
                 None
             }
-            false => {
-                let factor = if op.effect == Effect::Reads {
-                    load.read_timeouts()
-                } else {
-                    1
-                };
-                Some(self.session.call_scaled(op, factor).await)
-            }
+            false => Some(self.exchange(op, invoked_ns).await),
         };
         let (refused, session_over) = exchanged
             .as_ref()
@@ -276,10 +301,6 @@ impl Client {
         let failure = completion
             .filter(|it| it.is_client_failure())
             .map(|it| it.text.clone());
-        if let Some(exchanged) = &exchanged {
-            self.account_for(op, (node, invoked_ns), &exchanged.completion);
-            self.is_unanswered = super::final_reads::is_unanswered(exchanged.completion.error);
-        }
         let mut generator = load.generator();
         let (mut response, malformed) = match exchanged {
             None => (perform(&mut **generator, self.thread, op), None),
@@ -302,6 +323,13 @@ impl Client {
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
+            if let (Some(convergence), Some(request), false) = (
+                load.convergence.get(),
+                op.as_register(),
+                op.effect == Effect::Reads,
+            ) {
+                convergence.acknowledge(request, &response.answer);
+            }
             // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
             // The session itself may have moved to another node since.
             let receiver = self.session.receiver(node);
@@ -327,6 +355,29 @@ impl Client {
             refused,
             continues: goes_on && !is_retired,
         })
+    }
+}
+
+/// A failed comparison is an ordinary result.
+fn is_result(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::PRECONDITION_FAILED | ErrorCode::KEY_DOES_NOT_EXIST
+    )
+}
+
+/// Why the node did not serve a request, unless it did.
+fn cause(op: &Op, completion: &Completion) -> Option<Cause> {
+    match completion
+        .error
+        .filter(|code| !is_result(*code) && !completion.is_too_large())?
+    {
+        // Some drivers report a compare-and-set that lost a race as an abort.
+        ErrorCode::ABORT if completion.reply.is_some() && matches!(op.action(), Action::Cas { .. }) => None,
+        ErrorCode::TXN_CONFLICT => Some(Cause::Conflict),
+        ErrorCode::TIMEOUT => Some(Cause::Timeout),
+        code if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),
+        _ => Some(Cause::Unknown),
     }
 }
 

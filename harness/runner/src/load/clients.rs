@@ -10,6 +10,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;
 
+use super::convergence::Convergence;
+use super::service::Duties;
 use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
@@ -57,9 +59,16 @@ impl Load {
             test.concurrency,
         ));
         load.view.get_or_init(|| Arc::clone(view));
+        load.service.duties.get_or_init(|| Duties {
+            voters: test.layout().voters,
+            has_standbys: test.spec().is_some_and(|file| file.standbys),
+        });
         // Other generators may need the state of the operation to decode its response.
         if test.ops().is_some() && test.has_built_in_workload() {
             let _ = load.late_decoder.set(Mutex::new(test.generator()?));
+        }
+        if let Some(convergence) = Convergence::of(test)? {
+            load.convergence.get_or_init(|| convergence);
         }
         load.flood_rate.get_or_init(|| test.flood_rate);
         Ok(load)
@@ -92,8 +101,7 @@ impl Clients {
             let mode = &test.read_modes[place.read_mode];
             // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
             // If that node must stay idle, all clients stay, because opening a session is a write.
-            let moves =
-                system.has_sessions() && mode.claims_sessions() && !place.reader && !test.writes_avoid_faults;
+            let moves = mode.claims_sessions() && !place.reader && !test.writes_avoid_faults;
             let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             // A client that left the spare node would never return to it.
             let every = every.filter(|_| !test.is_spare(place.node));

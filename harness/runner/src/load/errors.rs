@@ -5,14 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_drivers::Completion;
-use splitbrain_reports::assessment::{Finding, Limit};
+use splitbrain_reports::assessment::{Finding, Gap};
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::final_reads::is_unanswered;
 use crate::logs::capture::ClientErrors;
-
-/// The limit of a run in which a client's exception may hide a wrong result.
-pub(crate) const CLIENT_EXCEPTION: &str = "client-exception";
 
 /// How many different messages are counted. Later ones are dropped.
 const KINDS_MAX: usize = 200;
@@ -33,6 +30,8 @@ pub(crate) struct Errors {
     of_updates: Mutex<UpdateErrors>,
     /// The first response that cannot be decoded.
     pub(crate) corrupt_response: OnceLock<Finding>,
+    /// The first response that exceeded the size limit.
+    pub(super) oversized: OnceLock<String>,
     /// The first failure of a client program.
     pub(crate) client_failure: OnceLock<String>,
 }
@@ -123,8 +122,13 @@ impl Errors {
         }
     }
 
-    /// A limit if a Python client raised an exception that suggests a wrong result. Its author may expect that to fail the run.
-    pub(crate) fn exception_limit(&self) -> Option<Limit> {
+    /// The errors that may hide a wrong result.
+    pub(crate) fn gaps(&self) -> Vec<Gap> {
+        self.exception_gap().into_iter().chain(self.size_gap()).collect()
+    }
+
+    /// A Python client raised an exception that suggests a wrong result. Its author may expect that to fail the run.
+    fn exception_gap(&self) -> Option<Gap> {
         const SUSPICIOUS: [&str; 5] = [
             "AssertionError",
             "AttributeError",
@@ -137,9 +141,14 @@ impl Errors {
         let example = SUSPICIOUS
             .iter()
             .find_map(|name| examples().find(|it| it.starts_with(name)))?;
-        let detail = format!("the client raised `{example}`, which is not a violation");
-        let advice = "to have a result checked, return it".to_owned();
-        Some(Limit::of_run(CLIENT_EXCEPTION, detail, Some(advice)))
+        let detail = format!("the client raised `{example}`, which may hide a wrong result");
+        let advice = "return a result to have it checked, and raise another type of exception for an error of the server".to_owned();
+        Some(Gap::new("client-exception", detail, Some(advice)))
+    }
+
+    fn size_gap(&self) -> Option<Gap> {
+        let advice = "lower --rate or --time-limit, so that the data stays smaller".to_owned();
+        Some(Gap::new("response-size", self.oversized.get()?, Some(advice)))
     }
 
     /// Log lines for the most frequent messages.
@@ -157,14 +166,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_exception_that_suggests_a_wrong_result_is_a_limit() {
+    fn only_an_exception_that_suggests_a_wrong_result_is_a_gap() {
         let errors = Errors::default();
         errors.count("OSError: timed out");
-        assert_eq!(errors.exception_limit(), None);
+        assert_eq!(errors.exception_gap(), None);
         errors.count("KeyError: 'balance'");
-        assert!(errors.exception_limit().unwrap().detail.contains("balance"));
+        assert!(errors.exception_gap().unwrap().detail.contains("balance"));
         errors.count("AssertionError: overdrawn");
-        assert!(errors.exception_limit().unwrap().detail.contains("overdrawn"));
+        assert!(errors.exception_gap().unwrap().detail.contains("overdrawn"));
     }
 
     #[test]

@@ -2,10 +2,13 @@
 //!
 //! While time remains, every key is read at every node, the written ones first, and each client invokes the last operations of its
 //! workload. Then every written key is read once more, however long that takes. That also shows data that was lost meanwhile.
+//!
+//! A standby is asked too, until another node has served the reads, because it may have taken over.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use splitbrain_checker::history::{Action, CompletionDetails, Key, Outcome};
@@ -18,26 +21,39 @@ use super::final_keys::FinalKeys;
 use super::large_reads::LargeReads;
 use crate::cluster::replicas::LastRead;
 use crate::workload::Request;
-use crate::workload::ops::Op;
+use crate::workload::ops::{Mark, Op};
 
 /// How long a client pauses before it repeats an operation that failed.
 pub(super) const PAUSE: Duration = Duration::from_millis(50);
 
 /// How the last operations of a client ended, from worst to best.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Ending {
+pub(super) enum Ending {
     Stalled,
+    /// Its node refused them, as its role allows.
+    Standby,
     /// They still succeeded when the time was up.
     Unfinished,
     Complete,
 }
 
 /// One attempt to read a key at a node.
-struct Attempt {
-    node: usize,
-    key: Key,
-    outcome: Outcome,
-    answer: CompletionDetails,
+pub(super) struct Attempt {
+    pub(super) node: usize,
+    pub(super) read_mode: usize,
+    pub(super) key: Key,
+    pub(super) outcome: Outcome,
+    pub(super) answer: CompletionDetails,
+}
+
+/// The result of the final reads.
+pub(crate) struct FinalReads {
+    /// The registers that were read.
+    pub(crate) registers: Vec<LastRead>,
+    /// A sentence for each thing that could not be read.
+    pub(crate) problems: Vec<String>,
+    /// From when the reads of registers show their final state, if that was awaited.
+    pub(crate) final_state_ns: Option<u64>,
 }
 
 /// When the final reads end.
@@ -49,9 +65,11 @@ pub(crate) struct Limits {
     pub(crate) load: Duration,
     /// How many reads of each mode must succeed after the faults.
     pub(crate) reads_min: u64,
+    /// How long registers may take to converge; `None` if that is not awaited.
+    pub(crate) convergence: Option<Duration>,
 }
 
-/// Runs the final reads. Returns the registers that were read, and a sentence for each thing that could not be read.
+/// Runs the final reads.
 ///
 /// # Errors
 /// If the history can no longer be written.
@@ -60,30 +78,27 @@ pub(crate) async fn run(
     keys: FinalKeys,
     nodes: &[String],
     limits: Limits,
-) -> io::Result<(Vec<LastRead>, Vec<String>)> {
+) -> io::Result<FinalReads> {
     let deadline = Instant::now() + limits.stall.max(limits.load);
     let load = clients.first().map(|client| Arc::clone(&client.load));
     let elements = load.as_ref().and_then(|load| load.generator().large_read());
     let large = elements.map(|elements| Arc::new(LargeReads::new(elements, limits)));
-    let keys = Arc::new(keys);
+    let (keys, is_served) = (Arc::new(keys), Arc::new(AtomicBool::new(false)));
     let mut tasks = JoinSet::new();
-    for client in clients {
-        match large.clone() {
-            Some(large) => tasks.spawn(async move {
-                let (node, is_complete) = large.run(client).await?;
-                let ending = if is_complete {
-                    Ending::Complete
-                } else {
-                    Ending::Stalled
-                };
-                Ok((Vec::new(), Some((node, ending))))
-            }),
-            None => tasks.spawn(finish(client, Arc::clone(&keys), limits.stall, deadline)),
-        };
+    for mut client in clients {
+        let (large, keys, is_served) = (large.clone(), Arc::clone(&keys), Arc::clone(&is_served));
+        tasks.spawn(async move {
+            let ended = match large {
+                Some(large) => (Vec::new(), Some(large.run(&mut client, &is_served).await?)),
+                None => finish(&mut client, &keys, &is_served, (limits.stall, deadline)).await?,
+            };
+            io::Result::Ok((client, ended))
+        });
     }
-    let (mut attempts, mut endings) = (Vec::new(), BTreeMap::<usize, Ending>::new());
+    let (mut clients, mut attempts, mut endings) = (Vec::new(), Vec::new(), BTreeMap::<usize, Ending>::new());
     while let Some(ended) = tasks.join_next().await {
-        let (of_client, last_ops) = ended.map_err(io::Error::other)??;
+        let (client, (of_client, last_ops)) = ended.map_err(io::Error::other)??;
+        clients.push(client);
         attempts.extend(of_client);
         if let Some((node, ending)) = last_ops {
             let best = endings.entry(node).or_insert(ending);
@@ -110,26 +125,38 @@ pub(crate) async fn run(
     for (node, ending) in endings {
         let cause = match ending {
             Ending::Complete => continue,
-            Ending::Stalled => "",
+            Ending::Standby if is_served.load(Ordering::Relaxed) => continue,
+            Ending::Stalled | Ending::Standby => "",
             Ending::Unfinished => {
                 ": it was still serving them when their time was up, so lower --rate or --concurrency"
             }
         };
         problems.push(format!("{} did not complete the final reads{cause}", nodes[node]));
     }
+    let mut converged = None;
     if let Some(load) = load.filter(|_| problems.is_empty()) {
         load.generator().finish();
+        if let Some((convergence, limit)) = load.convergence.get().zip(limits.convergence) {
+            converged = convergence.wait(&mut clients, &attempts, limit).await?;
+        }
     }
-    Ok((reads, problems))
+    let final_state_ns = converged.as_ref().map(|it| it.from_ns);
+    problems.extend(converged.and_then(|it| it.problem));
+    Ok(FinalReads {
+        registers: reads,
+        problems,
+        final_state_ns,
+    })
 }
 
 /// Reads the client's share of the keys, and then invokes the workload's last operations. What fails is repeated until the deadline.
 /// Returns the reads of keys and, if the workload has last operations, the client's node and how they ended.
+/// `is_served` is set once any client has completed them.
 async fn finish(
-    mut client: Client,
-    keys: Arc<FinalKeys>,
-    limit: Duration,
-    deadline: Instant,
+    client: &mut Client,
+    keys: &FinalKeys,
+    is_served: &AtomicBool,
+    (limit, deadline): (Duration, Instant),
 ) -> io::Result<(Vec<Attempt>, Option<(usize, Ending)>)> {
     let (mut attempts, mut failed) = (Vec::new(), None);
     let (mut previous, mut has_last_ops) = (None, false);
@@ -162,13 +189,17 @@ async fn finish(
             continue;
         }
         let Some(op) = op else {
+            is_served.fetch_or(has_last_ops, Ordering::Relaxed);
             return Ok((attempts, has_last_ops.then_some((node, Ending::Complete))));
         };
+        let is_probe = client.must_probe(&op);
+        let op = if is_probe { op.unmarked() } else { op };
         let response = client.invoke(&op, None).await?.response;
         let (outcome, answer) = (response.outcome, response.answer);
         match key {
             Some(key) => attempts.push(Attempt {
                 node,
+                read_mode,
                 key,
                 outcome,
                 answer,
@@ -184,7 +215,7 @@ async fn finish(
             (progressed, ending) = (Instant::now(), Ending::Unfinished);
         }
         match outcome {
-            Outcome::Ok if key.is_none() => {
+            Outcome::Ok if key.is_none() && !is_probe => {
                 let value = response.value.ok();
                 // The client is waiting for something that may never arrive, so more time would not help.
                 if value.is_some() && value == previous {
@@ -194,11 +225,25 @@ async fn finish(
                 previous = value;
             }
             Outcome::Ok => {}
+            _ if client.is_at_standby(&op) => {
+                ending = Ending::Standby;
+                if key.map_or_else(|| is_served.load(Ordering::Relaxed), |_| keys.unread().is_none()) {
+                    break;
+                }
+                time::sleep(PAUSE).await;
+            }
             Outcome::Fail | Outcome::Info => time::sleep(PAUSE).await,
         }
     }
     let is_incomplete = has_last_ops || keys.is_empty();
     Ok((attempts, is_incomplete.then(|| (client.node(), ending))))
+}
+
+impl Client {
+    /// Whether a final read must first succeed without its mark. A marked one that fails leaves the state of a replica unknown.
+    pub(super) fn must_probe(&self, op: &Op) -> bool {
+        op.mark == Some(Mark::Final) && self.is_at_standby(op)
+    }
 }
 
 /// Whether a request with this error got no response: it timed out, or could not be sent.
@@ -229,6 +274,7 @@ mod tests {
     fn missing_after(attempts: &[(usize, u64, Option<ErrorCode>)]) -> Vec<String> {
         let attempt = |&(node, key, error): &(usize, u64, Option<ErrorCode>)| Attempt {
             node,
+            read_mode: 0,
             key: Key(key),
             outcome: error.map_or(Outcome::Ok, |_| Outcome::Fail),
             answer: CompletionDetails {

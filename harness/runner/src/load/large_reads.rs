@@ -5,13 +5,14 @@
 //! repeated until each read mode has enough to show that it was served after the faults.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use splitbrain_checker::history::Outcome;
 use tokio::sync::Mutex;
 use tokio::time::{self, Instant};
 
-use super::final_reads::{Limits, PAUSE};
+use super::final_reads::{Ending, Limits, PAUSE};
 use super::{Client, Load};
 
 /// A read may take the operation timeout once more for each time that it has this many elements. A document store such as
@@ -48,8 +49,13 @@ impl LargeReads {
         }
     }
 
-    /// Performs the reads of one client. Returns its node, and whether a read succeeded there.
-    pub(super) async fn run(&self, mut client: Client) -> io::Result<(usize, bool)> {
+    /// Performs the reads of one client. Returns its node, and how they ended. `is_served` is set once any read has succeeded.
+    pub(super) async fn run(
+        &self,
+        client: &mut Client,
+        is_served: &AtomicBool,
+    ) -> io::Result<(usize, Ending)> {
+        let mut ending = Ending::Stalled;
         let (mut served_at, mut stalled, mut failures) = (None, Duration::ZERO, 0);
         while stalled < self.limits.stall || failures < FAILURES_MIN {
             let turn = match &self.turn {
@@ -61,23 +67,33 @@ impl LargeReads {
             let is_due = started < self.deadline && !(served_at.is_some() && has_enough);
             let op = client.load.generator().last(client.thread, None);
             let Some(op) = op.filter(|_| is_due) else { break };
-            let outcome = client.invoke(&op, None).await?.response.outcome;
+            let is_probe = client.must_probe(&op);
+            let op = if is_probe { op.unmarked() } else { op };
+            let is_ok = client.invoke(&op, None).await?.response.outcome == Outcome::Ok;
             drop(turn);
-            if outcome == Outcome::Ok {
+            ending = if client.is_at_standby(&op) {
+                Ending::Standby
+            } else {
+                Ending::Stalled
+            };
+            if ending == Ending::Standby && is_served.load(Ordering::Relaxed) {
+                break;
+            } else if is_ok && !is_probe {
+                is_served.store(true, Ordering::Relaxed);
                 (served_at, stalled, failures) = (served_at.or(Some(node)), Duration::ZERO, 0);
             } else {
                 time::sleep(PAUSE).await;
                 (stalled, failures) = (stalled + started.elapsed(), failures + 1);
             }
         }
-        Ok((served_at.unwrap_or(client.node()), served_at.is_some()))
+        Ok(served_at.map_or((client.node(), ending), |node| (node, Ending::Complete)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::sync::atomic::AtomicU32;
 
     use serde_json::{Map, json};
     use splitbrain_drivers::wire::{ErrorCode, ReplyBody};
@@ -176,12 +192,13 @@ mod tests {
             stall: PAUSE,
             load: Duration::from_secs(3600),
             reads_min,
+            convergence: None,
         };
         let keys = FinalKeys::new(&**load.generator(), 1, &test.read_modes);
-        let (_, problems) = final_reads::run(clients, keys, &test.all_nodes(), limits)
+        let reads = final_reads::run(clients, keys, &test.all_nodes(), limits)
             .await
             .unwrap();
-        (problems, load.served.reads(0))
+        (reads.problems, load.served.reads(0))
     }
 
     #[tokio::test]

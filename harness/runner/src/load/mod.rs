@@ -2,6 +2,7 @@
 
 mod client;
 pub(crate) mod clients;
+mod convergence;
 pub(crate) mod errors;
 pub(crate) mod final_keys;
 pub(crate) mod final_reads;

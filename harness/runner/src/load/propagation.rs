@@ -1,4 +1,4 @@
-//! The wait before the final reads of an eventually consistent system.
+//! The wait before the final reads of an eventually consistent set, counter or queue.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -49,7 +49,7 @@ impl Propagation {
         } else {
             (WAIT_MIN, recovery_time.max(WAIT_MIN))
         };
-        (!read_modes.is_empty()).then_some(Self {
+        (!read_modes.is_empty() && test.ops().is_some()).then_some(Self {
             least,
             most,
             has_diverged: test.omission == Some(Omission::Diverged),
@@ -93,6 +93,9 @@ impl Propagation {
             let (lagging_reads, mut previous) = (client.load.generator().lagging_reads(), None);
             while let Some(op) = probe(client, previous.as_ref()) {
                 let response = client.invoke(&op, None).await?.response;
+                if response.outcome != Outcome::Ok && client.is_at_standby(&op) {
+                    break;
+                }
                 // A queue may never become empty.
                 if response.outcome != Outcome::Ok || previous.is_some() && Instant::now() >= deadline {
                     return Ok(Progress::Lagging);
@@ -121,8 +124,11 @@ fn state(read: &Value) -> Option<BTreeSet<i64>> {
 
 /// The next of the workload's final operations, but not marked as final, because it may still lack updates.
 fn probe(client: &Client, previous: Option<&Value>) -> Option<Op> {
-    let op = client.load.generator().last(client.thread, previous)?;
-    Some(Op { mark: None, ..op })
+    client
+        .load
+        .generator()
+        .last(client.thread, previous)
+        .map(Op::unmarked)
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Which node serves which operation, so that a run can require the same service whenever no fault is active.
 //!
-//! Many systems serve an operation only in one role. A node must therefore serve an operation again only if it has served it,
-//! and if some node has served it in the role that this one has now.
+//! Many systems serve an operation only in one role. A node must therefore serve what it or a peer has served in the role that it
+//! has now. If no roles are known, it may reject an operation that only one peer serves.
 
 mod keys;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use keys::Keys;
@@ -36,6 +36,8 @@ pub(crate) enum Cause {
     /// The node was not reached, or the outcome is unknown.
     #[default]
     Unknown,
+    /// No response arrived in time.
+    Timeout,
     /// The node rejected the request.
     Rejection,
     /// The node aborted it because of another transaction.
@@ -77,6 +79,12 @@ pub(crate) struct Pending {
     pub(crate) last_failure: Failure,
     /// The last response that arrived after its timeout, as a phrase.
     pub(crate) late_response: Option<String>,
+    /// Whether it has succeeded in the second half of the recovery time, but later than its timeout.
+    pub(crate) is_slow: bool,
+    /// If the node has never served it: the peers that do.
+    pub(crate) serving_peers: Vec<usize>,
+    /// Whether the status reports the role of the node.
+    pub(crate) has_role: bool,
     /// Whether the error could be a regular result: this node serves other operations, and every node returns it.
     pub(crate) may_be_result: bool,
     /// Whether a node that refused it at first has taken it over, although the status shows no such change of roles.
@@ -91,17 +99,6 @@ impl Pending {
         let is_recent = age(self.last_failure.invoked_ns) >= recovery_time / 2;
         self.failures >= FAILURES_MIN && is_recent && age(now_ns) >= recovery_time
     }
-}
-
-/// An operation that a node has always refused, although another node served it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NeverServed {
-    pub(crate) node: usize,
-    pub(crate) operation: Operation,
-    pub(crate) peer: usize,
-    /// Whether the two are known to have had the same role. Otherwise, the node may be a standby.
-    pub(crate) has_same_role: bool,
-    pub(crate) error: String,
 }
 
 /// A request that failed.
@@ -122,6 +119,12 @@ impl Failure {
     }
 }
 
+/// A response that arrived after the timeout of its request.
+pub(crate) struct LateResponse {
+    pub(crate) phrase: String,
+    pub(crate) is_success: bool,
+}
+
 /// One operation at one node.
 #[derive(Debug, Default)]
 struct Entry {
@@ -135,8 +138,11 @@ struct Entry {
     is_successor: bool,
     /// The failures since the last success or fault.
     failures: u64,
-    /// The failures without an active fault, as a follower and as a leader.
-    refusals: [u64; 2],
+    /// Whether an earlier request has already got a longer timeout, and whether one has succeeded late.
+    was_probed: bool,
+    is_slow: bool,
+    /// Whether its node must serve what its peers do. See [`Duties`].
+    class: Option<Class>,
     last_failure: Failure,
     /// The last late response while it was pending.
     late_response: Option<String>,
@@ -151,6 +157,22 @@ struct Entry {
     keys: Keys,
 }
 
+/// Only nodes of the same class are compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Class {
+    Voter,
+    Other,
+}
+
+/// What the configuration of a run requires of its nodes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Duties {
+    /// The number of voters, which are the first nodes.
+    pub(crate) voters: usize,
+    /// Whether a node need not serve what it has never served.
+    pub(crate) has_standbys: bool,
+}
+
 /// The entries of each node.
 type Nodes = Vec<Vec<(Operation, Entry)>>;
 
@@ -160,6 +182,9 @@ pub(crate) struct Service {
     nodes: Mutex<Nodes>,
     /// When the last fault was healed, or [`SUSPENDED`].
     healed_ns: AtomicU64,
+    pub(crate) duties: OnceLock<Duties>,
+    /// How long a node may take to serve again, in nanoseconds.
+    recovery_ns: AtomicU64,
     /// Slows a closed loop, so that a long wait neither saturates the host nor fills the history.
     pub(crate) is_throttled: AtomicBool,
 }
@@ -188,9 +213,6 @@ impl Entry {
             return;
         }
         self.failures += 1;
-        attempt
-            .is_leader
-            .inspect(|role| self.refusals[usize::from(*role)] += 1);
         self.last_failure = Failure {
             invoked_ns,
             duration: attempt.duration,
@@ -226,8 +248,17 @@ impl Entry {
         }
         let (first_ns, last_ns) = self.served_ns.unwrap_or((invoked_ns, invoked_ns));
         self.served_ns = Some((first_ns, last_ns.max(invoked_ns)));
-        self.failures = 0;
+        self.forget_failures();
         self.pending_since_ns.take_if(|since_ns| invoked_ns >= *since_ns);
+    }
+
+    fn forget_failures(&mut self) {
+        (self.failures, self.was_probed, self.is_slow) = (0, false, false);
+    }
+
+    /// Whether it had been pending for this long at `at_ns`.
+    fn is_pending_for(&self, duration_ns: u64, at_ns: u64) -> bool {
+        (self.pending_since_ns).is_some_and(|since_ns| at_ns >= since_ns.saturating_add(duration_ns))
     }
 
     fn is_served(&self) -> bool {
@@ -240,15 +271,40 @@ impl Entry {
     }
 
     /// Whether a node in this role must serve it. `peers` are the entries of all nodes for its operation.
-    fn is_required(&self, is_leader: Option<bool>, peers: &[&Self]) -> bool {
+    fn is_required(&self, operation: Operation, is_leader: Option<bool>, peers: &[&Self]) -> bool {
         let [by_followers, by_leaders] = [0, 1].map(|role| peers.iter().any(|it| it.roles[role]));
+        let is_served = peers.iter().any(|it| it.is_served());
         match (is_leader, self.served_ns.is_some()) {
-            (None, has_served) => has_served,
-            (Some(false), has_served) => has_served && by_followers,
+            (None, true) => true,
+            (Some(false), true) => by_followers,
             (Some(true), true) => by_leaders || !by_followers,
             // A new leader takes over what only its predecessor served.
-            (Some(true), false) => by_leaders && !peers.iter().any(|it| it.is_served()),
+            (Some(true), false) if by_leaders && !is_served => true,
+            (_, false) => self.is_served_by_equals(operation, is_leader, peers),
         }
+    }
+
+    /// Whether other nodes serve it, and no difference in their roles explains that this one never has.
+    fn is_served_by_equals(&self, operation: Operation, is_leader: Option<bool>, peers: &[&Self]) -> bool {
+        let mut equals = peers
+            .iter()
+            .filter(|it| it.class.is_some() && it.class == self.class);
+        match is_leader {
+            // Some read modes are meant for followers, but updates never are.
+            Some(true) if operation.read_mode.is_none() => equals.any(|it| it.served_ns.is_some()),
+            Some(is_leader) => equals.any(|it| it.roles[usize::from(is_leader)]),
+            None => match equals.filter(|it| it.is_served()).count() {
+                0 => false,
+                1 => self.last_failure.cause != Cause::Rejection && !has_moved(peers, false),
+                _ => true,
+            },
+        }
+    }
+
+    /// Whether its last request failed, and its role allows that.
+    fn is_exempt(&self, operation: Operation, is_leader: Option<bool>, peers: &[&Self]) -> bool {
+        let is_required = self.is_required(operation, is_leader, peers) && !has_moved(peers, false);
+        self.last_served_ns() < Some(self.last_failure.invoked_ns) && !is_required
     }
 }
 
@@ -276,6 +332,8 @@ impl Service {
         Self {
             nodes: Mutex::new((0..nodes).map(|_| Vec::new()).collect()),
             healed_ns: AtomicU64::new(0),
+            duties: OnceLock::new(),
+            recovery_ns: AtomicU64::new(u64::MAX),
             is_throttled: AtomicBool::new(false),
         }
     }
@@ -288,7 +346,18 @@ impl Service {
         let (mut nodes, node) = (self.nodes(), attempt.node);
         let known = nodes[node].iter().position(|it| it.0 == attempt.operation);
         let index = known.unwrap_or_else(|| {
-            nodes[node].push((attempt.operation, Entry::default()));
+            let duties = self.duties.get().filter(|it| !it.has_standbys);
+            let entry = Entry {
+                class: duties.map(|it| {
+                    if node < it.voters {
+                        Class::Voter
+                    } else {
+                        Class::Other
+                    }
+                }),
+                ..Entry::default()
+            };
+            nodes[node].push((attempt.operation, entry));
             nodes[node].len() - 1
         });
         if nodes[node][index].1.served_ns.is_none() {
@@ -313,14 +382,39 @@ impl Service {
     }
 
     /// Records the response to a request that had timed out. It does not count as service.
-    pub(crate) fn record_late(&self, node: usize, operation: Operation, invoked_ns: u64, response: String) {
+    pub(crate) fn record_late(
+        &self,
+        node: usize,
+        operation: Operation,
+        invoked_ns: u64,
+        response: LateResponse,
+    ) {
         if let Some((_, entry)) = self.nodes()[node].iter_mut().find(|it| it.0 == operation)
-            && entry
-                .pending_since_ns
-                .is_some_and(|since_ns| invoked_ns >= since_ns)
+            && entry.is_pending_for(0, invoked_ns)
         {
-            entry.late_response = Some(response);
+            entry.is_slow |= response.is_success && entry.is_pending_for(self.recovery_ns() / 2, invoked_ns);
+            entry.late_response = Some(response.phrase);
         }
+    }
+
+    pub(crate) fn set_recovery_time(&self, time: Duration) {
+        let ns = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        self.recovery_ns.store(ns, Ordering::Relaxed);
+    }
+
+    fn recovery_ns(&self) -> u64 {
+        self.recovery_ns.load(Ordering::Relaxed)
+    }
+
+    /// A longer timeout for the next request, which shows whether the node is only slow. An operation gets one when it has timed
+    /// out for half of the recovery time, so that the request ends well before that time does.
+    pub(crate) fn probe_timeout(&self, node: usize, operation: Operation, now_ns: u64) -> Option<Duration> {
+        let mut nodes = self.nodes();
+        let (_, entry) = nodes[node].iter_mut().find(|it| it.0 == operation)?;
+        let is_due = entry.last_failure.cause == Cause::Timeout
+            && entry.is_pending_for(self.recovery_ns() / 2, now_ns);
+        (is_due && !std::mem::replace(&mut entry.was_probed, true))
+            .then(|| Duration::from_nanos(self.recovery_ns() / 4))
     }
 
     fn healed_ns(&self) -> u64 {
@@ -338,7 +432,8 @@ impl Service {
         self.healed_ns.store(healed_ns, Ordering::Relaxed);
         for (_, entry) in nodes.iter_mut().flatten() {
             entry.pending_since_ns = (entry.last_served_ns() < Some(healed_ns)).then_some(healed_ns);
-            (entry.failures, entry.late_response) = (0, None);
+            entry.late_response = None;
+            entry.forget_failures();
             entry.keys.forget_refusals();
         }
     }
@@ -378,9 +473,15 @@ impl Service {
             for (operation, entry) in entries {
                 let (peers, failure) = (peers(&nodes, *operation), &entry.last_failure);
                 // A missed status response does not end an exemption.
-                if !entry.is_required(roles[node].or(entry.role.0), &peers) {
+                let role = roles[node].or(entry.role.0);
+                if !entry.is_required(*operation, role, &peers) {
                     continue;
                 }
+                let serves = |peer: &usize| {
+                    nodes[*peer]
+                        .iter()
+                        .any(|it| it.0 == *operation && it.1.is_served())
+                };
                 let fails_alike = |it: &&Entry| !it.is_served() || it.last_failure.error == failure.error;
                 let whole = |since_ns: u64| Pending {
                     node,
@@ -392,10 +493,16 @@ impl Service {
                     failures: entry.failures,
                     last_failure: failure.clone(),
                     late_response: entry.late_response.clone(),
+                    is_slow: entry.is_slow,
+                    serving_peers: Vec::from_iter(
+                        (0..nodes.len()).filter(|it| entry.served_ns.is_none() && serves(it)),
+                    ),
+                    has_role: role.is_some(),
                     may_be_result: failure.cause == Cause::Rejection
                         && serves_others
                         && peers.iter().all(fails_alike),
-                    has_moved: !entry.is_served()
+                    has_moved: entry.served_ns.is_some()
+                        && !entry.is_served()
                         && has_moved(&peers, serves_others && roles[node].is_none()),
                 };
                 if let Some(since_ns) = entry.pending_since_ns.filter(|ns| *ns <= cutoff_ns) {
@@ -420,48 +527,16 @@ impl Service {
         pending
     }
 
-    /// What nodes have never served, unlike their peers. The first `voters` nodes are compared, and so are the others.
-    pub(crate) fn never_served(&self, voters: usize) -> Vec<NeverServed> {
-        let nodes = self.nodes();
-        let entries = (nodes.iter().enumerate()).flat_map(|(node, all)| all.iter().map(move |it| (node, it)));
-        let never = |(node, (operation, entry)): (usize, &(Operation, Entry))| {
-            let has_same_role = entry.role.0.is_some();
-            let did_serve = |other: &Entry| match has_same_role {
-                true => (0..2).any(|role| other.roles[role] && entry.refusals[role] >= FAILURES_MIN),
-                false => other.served_ns.is_some() && entry.initial_refusals >= FAILURES_MIN,
-            };
-            let mut peers = entries
-                .clone()
-                .filter(|(other, _)| (*other < voters) == (node < voters));
-            let (peer, _) = peers.find(|(_, other)| other.0 == *operation && did_serve(&other.1))?;
-            entry.served_ns.is_none().then(|| NeverServed {
-                node,
-                operation: *operation,
-                peer,
-                has_same_role,
-                error: entry.last_failure.error.clone(),
-            })
-        };
-        entries.clone().filter_map(never).collect()
-    }
-
-    /// Whether a node refuses all requests, and its role does not require anything else.
-    pub(crate) fn is_standby(&self, node: usize, role: Option<bool>) -> bool {
+    /// Whether a node refuses this operation, or else all that it was sent, and its role allows that.
+    pub(crate) fn is_standby(&self, node: usize, role: Option<bool>, operation: Option<Operation>) -> bool {
         let nodes = self.nodes();
         let is_exempt = |(operation, entry): &(Operation, Entry)| {
-            let peers = peers(&nodes, *operation);
-            let is_served_in_role = match role {
-                Some(role) => peers.iter().any(|it| it.roles[usize::from(role)]),
-                // Without roles, a node that fails while several others serve is broken, unless it rejects the request.
-                None => {
-                    entry.last_failure.cause != Cause::Rejection
-                        && peers.iter().filter(|it| it.is_served()).count() > 1
-                }
-            };
-            let is_required = entry.is_required(role, &peers) && !has_moved(&peers, false);
-            entry.last_served_ns() < Some(entry.last_failure.invoked_ns) && !is_served_in_role && !is_required
+            entry.is_exempt(*operation, role, &peers(&nodes, *operation))
         };
-        !nodes[node].is_empty() && nodes[node].iter().all(is_exempt)
+        match nodes[node].iter().find(|it| Some(it.0) == operation) {
+            Some(entry) => is_exempt(entry),
+            None => !nodes[node].is_empty() && nodes[node].iter().all(is_exempt),
+        }
     }
 }
 

@@ -159,14 +159,19 @@ impl NodeSession {
 
     /// Sends the request of `op`. Then drops a broken connection, and moves to another node if that is due.
     pub async fn call(&mut self, op: &Op) -> Exchanged {
-        self.call_scaled(op, 1).await
+        self.call_within(op, self.timeout()).await
     }
 
-    /// The same for a request that may take `factor` times the timeout.
-    pub(super) async fn call_scaled(&mut self, op: &Op, factor: u32) -> Exchanged {
+    /// The timeout of an ordinary request.
+    pub(super) fn timeout(&self) -> Duration {
+        self.setup.timeout
+    }
+
+    /// As [`call`](Self::call), with another timeout.
+    pub(super) async fn call_within(&mut self, op: &Op, timeout: Duration) -> Exchanged {
         // Only registers have session models. The state of other workloads, such as a watch, belongs to a connection.
         let goes_on = self.keeps_identity && op.as_register().is_some();
-        let completion = self.complete(op, self.setup.timeout.saturating_mul(factor)).await;
+        let completion = self.complete(op, timeout).await;
         if self.setup.driver.routes_requests() {
             let server = completion.reply.as_ref().and_then(|reply| reply.served.node);
             self.routed_to = self.setup.nodes.iter().position(|(id, _)| Some(*id) == server);

@@ -7,9 +7,10 @@ use splitbrain_nemesis::events::Events;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::assessment::Finding;
 
+use super::convergence::Convergence;
 use super::errors::{Errors, Request};
 use super::response::interpret;
-use super::service::{Operation, Pending, Service};
+use super::service::{LateResponse, Operation, Pending, Service};
 use super::{Latencies, Pace, Served};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
@@ -39,6 +40,7 @@ pub struct Load {
     /// Where acknowledgements are reported to triggers.
     pub(crate) events: OnceLock<Events>,
     pub(super) flood_rate: OnceLock<Option<u32>>,
+    pub(super) convergence: OnceLock<Convergence>,
     /// The faults, if writes avoid their nodes.
     pub(crate) avoided: OnceLock<Arc<NemesisLog>>,
     /// The roles of the nodes, and which of them are in the cluster.
@@ -67,6 +69,7 @@ impl Load {
             service: Service::new(nodes.len()),
             events: OnceLock::new(),
             flood_rate: OnceLock::new(),
+            convergence: OnceLock::new(),
             avoided: OnceLock::new(),
             view: OnceLock::new(),
             nodes,
@@ -115,7 +118,10 @@ impl Load {
         late: Completion,
     ) {
         let now_ns = self.pen.clock().now_ns();
-        let response = self.errors.report_late(request, now_ns, &late);
+        let response = LateResponse {
+            phrase: self.errors.report_late(request, now_ns, &late),
+            is_success: late.error.is_none(),
+        };
         self.service
             .record_late(node, operation, request.invoked_ns, response);
         let node = request.node.as_ref().unwrap_or(&self.nodes[node]);

@@ -233,7 +233,7 @@ impl<'a> Stage<'a> {
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
-        let printed = fetch::version_output(self.system, self.test.program());
+        let printed = fetch::version_output(self.system, self.test.program())?;
         let version = fetch::reported_version(self.system, printed.as_deref())
             .or_else(|| crate::build::version(printed.as_deref()?));
         cluster.push(finding(

@@ -19,7 +19,7 @@ use crate::cluster::view::View;
 use crate::config::control::Control;
 use crate::failure::Result;
 use crate::load::final_keys::FinalKeys;
-use crate::load::final_reads;
+use crate::load::final_reads::{self, FinalReads};
 use crate::load::propagation::Propagation;
 use crate::load::{Client, Load};
 use crate::verdict::service::Unserved;
@@ -148,10 +148,6 @@ impl Stage<'_> {
                 ));
             }
         }
-        let is_standby = |client: &Client| client.is_at_standby();
-        if !clients.iter().all(is_standby) {
-            clients.retain(|client| !is_standby(client));
-        }
         let (members, has_keys) = (self.members(), !keys.is_empty());
         let start_up = Duration::from_nanos(
             after
@@ -175,9 +171,14 @@ impl Stage<'_> {
                 stall: self.final_reads_limit(),
                 load: self.test.time_limit.0,
                 reads_min: self.test.ok_ops_min(),
+                convergence: Some(recovery_time),
             };
             let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
-            let (reads, missing) = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
+            let FinalReads {
+                registers: reads,
+                problems,
+                final_state_ns,
+            } = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
             let rest = applied().await;
             let versions = self.test.versions()?;
             // A user's system may respond from a cache, so that nodes at the same position return different values.
@@ -188,13 +189,13 @@ impl Stage<'_> {
             Ok((
                 view.compared(),
                 (has_keys && is_counted).then_some(LastReads { reads, at_rest }),
-                missing,
+                (problems, final_state_ns),
             ))
         };
         tokio::select! {
             compared = compared => {
-                let (reported, last_reads, missing) = compared?;
-                after.final_reads = Some(missing);
+                let (reported, last_reads, (problems, final_state_ns)) = compared?;
+                (after.final_reads, after.final_state_ns) = (Some(problems), final_state_ns);
                 after.last_reads = last_reads.filter(|_| reported.compared == 0);
                 after.replicas = reported;
             }
@@ -217,6 +218,7 @@ impl Stage<'_> {
             stall,
             load: stall,
             reads_min: 0,
+            convergence: None,
         };
         let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
         let reads = async {

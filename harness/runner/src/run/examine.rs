@@ -74,7 +74,8 @@ pub(super) fn examine(
     };
     let (mut lost, mut shortage, mut started) = (None, None, Instant::now());
     let load_end_ns = Some(after.load_end_ns).filter(|ns| *ns > 0);
-    let limits = || JudgeOptions::of_run(test.check_time_limit).with_load_end(load_end_ns);
+    let limits =
+        || JudgeOptions::of_run(test.check_time_limit).with_load_end(load_end_ns, after.final_state_ns);
     let (run, checked) = if let Some(long) = Long::for_run(test, &file, tally.invoked) {
         let outcome = long.check(&limits(), after.load_end_ns, &mut |part| {
             count(part);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_reports::assessment::{Finding, Limit};
+use splitbrain_reports::assessment::{Finding, Gap};
 use splitbrain_reports::read_cost::ReadCost;
 use splitbrain_reports::results::SystemError;
 use splitbrain_systems::System;
@@ -42,7 +42,6 @@ use crate::faults::quiet::Quiet;
 use crate::history::NemesisLog;
 use crate::history::Pen;
 use crate::load::errors::UpdateErrors;
-use crate::load::service::NeverServed;
 use crate::load::{Latencies, Load};
 use crate::logs::capture::ClientErrors;
 use crate::suite::{Outcome, Suite};
@@ -119,7 +118,6 @@ pub(super) struct Aftermath {
     /// The test as it was adapted to the system's failover time, and notes about that.
     pub(super) adapted: Option<Test>,
     pub(super) notes: Vec<String>,
-    pub(super) client_exception: Option<Limit>,
     /// The failovers, if the system has a leader and the load began.
     pub(super) failovers: Option<Vec<Change>>,
     /// Whether the cluster recovered in the end; none if that was not awaited.
@@ -128,7 +126,8 @@ pub(super) struct Aftermath {
     pub(super) unserved: Option<Unserved>,
     /// Whether the role of a node lets it refuse all requests.
     pub(super) has_standbys: bool,
-    pub(super) never_served: Vec<NeverServed>,
+    /// The errors of clients that may hide a wrong result.
+    pub(super) client_gaps: Vec<Gap>,
     /// The first response that cannot be decoded.
     pub(super) corrupt_response: Option<Finding>,
     /// The errors of updates, for counterexamples.
@@ -139,6 +138,8 @@ pub(super) struct Aftermath {
     pub(super) kept_down: Vec<Node>,
     /// What the final reads failed to read, a sentence each; none if they were not tried.
     pub(super) final_reads: Option<Vec<String>>,
+    /// From when the reads of registers show their final state, if that was awaited.
+    pub(super) final_state_ns: Option<u64>,
     /// Acknowledged writes that the workload never read back.
     pub(super) unread: Option<String>,
     /// The comparison of the digests that the nodes reported.
@@ -210,7 +211,7 @@ fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
     for line in load.errors.lines() {
         tracing::warn!("{line}");
     }
-    after.client_exception = load.errors.exception_limit();
+    after.client_gaps = load.errors.gaps();
     after.corrupt_response = load.errors.corrupt_response.get().cloned();
     after
         .troubles
@@ -242,17 +243,17 @@ impl Stage<'_> {
             symptoms: Vec::new(),
             adapted: None,
             notes: Vec::new(),
-            client_exception: None,
             failovers: None,
             recovery: None,
             unserved: None,
             has_standbys: false,
-            never_served: Vec::new(),
+            client_gaps: Vec::new(),
             corrupt_response: None,
             update_errors: UpdateErrors::default(),
             reach: None,
             kept_down: Vec::new(),
             final_reads: None,
+            final_state_ns: None,
             unread: None,
             replicas: Comparison::default(),
             last_reads: None,
@@ -493,10 +494,13 @@ impl Stage<'_> {
             let both = unserved.flatten().into_iter().chain(after.unserved.take());
             after.unserved = both.max_by_key(Unserved::severity);
             after.recovery = recovery;
-            let is_standby = |node| ending.load.service.is_standby(node, ending.view.is_leader(node));
+            let is_standby = |node| {
+                ending
+                    .load
+                    .service
+                    .is_standby(node, ending.view.is_leader(node), None)
+            };
             after.has_standbys = (0..self.cluster.addrs().len()).any(is_standby);
-            after.never_served = ending.load.service.never_served(self.test.layout().voters);
-            after.never_served.retain(|it| !ending.view.is_outside(it.node));
             match Reach::observe(&self.cluster, clock.now_ns()) {
                 Ok(reach) => after.reach = Some(reach),
                 Err(failure) => after.troubles.push(failure.to_string()),

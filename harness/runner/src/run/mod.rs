@@ -32,6 +32,8 @@ mod sources;
 mod start_up;
 mod traced;
 
+use std::env;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -61,6 +63,16 @@ use crate::verdict::decision::add_late_errors;
 use conclude::conclude;
 use record::record;
 pub use traced::resume;
+
+/// The variables with which curl, Go, Python and gRPC select a proxy.
+const PROXY_VARIABLES: [&str; 6] = [
+    "http_proxy",
+    "https_proxy",
+    "ftp_proxy",
+    "grpc_proxy",
+    "all_proxy",
+    "no_proxy",
+];
 
 /// Carries out `test` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
 /// if there is one. Must be called before the program has started a thread.
@@ -134,7 +146,20 @@ fn enter_sandbox(test: &Test, used: &[PathBuf]) -> std::result::Result<Entered, 
         .spec()
         .filter(|file| file.has_containers())
         .and_then(|_| SubordinateIds::find().ok());
-    sandbox::enter_with_ids(used, ids.as_ref())
+    let entered = sandbox::enter_with_ids(used, ids.as_ref())?;
+    if matches!(entered, Entered::Inside) {
+        remove_proxy_variables();
+    }
+    Ok(entered)
+}
+
+/// No proxy of the host is reachable from the sandbox, and servers would send their own traffic to it.
+fn remove_proxy_variables() {
+    let is_proxy = |name: &OsString| PROXY_VARIABLES.iter().any(|it| name.eq_ignore_ascii_case(it));
+    for name in Vec::from_iter(env::vars_os().map(|(name, _)| name).filter(is_proxy)) {
+        // SAFETY: a process enters the sandbox only while it has a single thread.
+        unsafe { env::remove_var(name) };
+    }
 }
 
 /// What the run uses of the host, wherever it lies: its store, and what options or the file of a user's own system name.
@@ -333,7 +358,8 @@ pub fn exit(verdict: RunVerdict) -> Exit {
 /// The results of a run that could not begin.
 fn abandoned(test: &Test, failure: &Failure, faster_run: Option<&FasterRun>) -> RunResults {
     let mut results = conclude::initial_results(test);
-    let version = (test.system().ok()).and_then(|system| fetch::version_output(system, test.program()));
+    let version =
+        (test.system().ok()).and_then(|system| fetch::version_output(system, test.program()).ok()?);
     results.build = crate::build::current(test, version.as_deref()).ok();
     faster_run.inspect(|run| run.carry_over(&mut results.assessment));
     add_late_errors(&mut results, &[failure.to_string()]);

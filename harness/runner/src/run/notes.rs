@@ -49,13 +49,12 @@ pub(super) fn hints(test: &Test, recorded: &Recorded) -> Vec<String> {
             .iter()
             .filter_map(|death| orders::hint(NodeId(death.node.0))),
     );
-    // A restart would not repair a node that never started.
-    if recorded.after.load_start_ns.is_some() {
-        hints.extend(crate::verdict::exits::declaration_hint(
-            test,
-            &recorded.deaths,
-            &recorded.exits,
-        ));
+    // A node that never started needs a correction, unless its file expects it to retry.
+    let retries = test
+        .spec()
+        .is_some_and(|file| file.processes.iter().any(|it| it.restart));
+    if recorded.after.load_start_ns.is_some() || retries {
+        hints.extend(crate::verdict::exits::declaration_hint(test, &recorded.deaths));
     }
     hints
 }

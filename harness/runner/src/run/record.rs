@@ -104,7 +104,7 @@ pub(super) async fn record(test: &Test, folder: &RunDirectory, is_repetition: bo
         Arc::clone(&stage.log),
         stage.interrupted.clone(),
     );
-    let version_output = fetch::version_output(system, test.program());
+    let version_output = fetch::version_output(system, test.program())?;
     let version = fetch::checked_version(system, version_output.as_deref())?;
     let build = crate::build::current(test, version_output.as_deref())?;
     let logs = capture_logs(folder, &cluster, clock)?;

@@ -8,7 +8,7 @@ use super::record::Recorded;
 use crate::check::invariants::{AVAILABILITY, ELECTION, RECOVERY, REPLICATION, Rule, SERVICE};
 use crate::cluster::replicas::Comparison;
 use crate::config::test_file::Test;
-use crate::verdict::{elections, findings, service};
+use crate::verdict::{elections, findings};
 
 /// What the rules examine, and where their results go.
 pub(super) struct ClusterRules<'a> {
@@ -59,9 +59,6 @@ impl ClusterRules<'_> {
     /// Whether the statuses converged, and the clients were served again. The condition `recovered` reports late statuses.
     fn recovery(&mut self) -> Option<RuleOutcome> {
         let after = &self.recorded.after;
-        let (warnings, limits) = service::never_served(self.test, &after.never_served);
-        self.assessment.warnings.extend(warnings);
-        self.assessment.limits.extend(limits);
         let failure = after.recovery.as_ref().and_then(|it| it.failure.as_ref());
         let mut outcome = match (failure, &after.unserved) {
             (Some(failure), unserved) => {

@@ -45,6 +45,7 @@ pub(super) struct ServiceWait<'a> {
 impl ServiceWait<'_> {
     /// Keeps in `outage` the worst loss of service between the faults, which a later restart could hide. It never returns.
     pub(super) async fn watch(&self, recovery_time: Duration, outage: &mut Option<Unserved>) -> Infallible {
+        self.load.service.set_recovery_time(recovery_time);
         let mut suspected = None;
         loop {
             sleep(SAMPLE_INTERVAL).await;

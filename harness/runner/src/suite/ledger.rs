@@ -11,6 +11,7 @@ use crate::output::normalized;
 
 pub(super) const COMMAND: &str = "command";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
+pub(crate) const ALWAYS: &str = "always";
 const UNREACHABLE: &str = "unreachable";
 const SOMETIMES: &str = "sometimes";
 const REACHABLE: &str = "reachable";
@@ -162,7 +163,7 @@ impl Ledger {
             .or(body["message"].as_str())?;
         let is_optional = body["must_hit"] == false || body["display_type"] == "Unreachable";
         let kind = match (body["assert_type"].as_str()?, is_optional) {
-            ("always", false) => "always",
+            ("always", false) => ALWAYS,
             ("always", true) => "always-or-unreachable",
             ("sometimes", _) => SOMETIMES,
             ("reachability", false) => REACHABLE,

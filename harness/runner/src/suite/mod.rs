@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 
-pub(crate) use ledger::{FORBIDDEN_LOG, Outcome};
+pub(crate) use ledger::{ALWAYS, FORBIDDEN_LOG, Outcome};
 
 use crate::cluster::nodes::Cluster;
 use crate::config::suite::Settings;

@@ -222,7 +222,7 @@ fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
             return Some(output::breaks(&names.collect::<Vec<_>>().join(JOINT), claim));
         }
     }
-    let (claim, _) = checker.invariant_violation(&test.system)?;
+    let (claim, _) = checker.invariant_violation(&test.system, &limits())?;
     Some(output::breaks(&claim.read_mode, &claim.claim))
 }
 

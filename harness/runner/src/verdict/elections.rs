@@ -49,11 +49,9 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     )
 }
 
-/// A claim of election safety is tested only if a leader has reported its term.
+/// An explicit claim of election safety is tested only if a leader has reported its term.
 pub(crate) fn condition(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
-    test.system()
-        .ok()
-        .filter(|system| system.has_election_safety() && !Profile::of(*system).has_known_terms)?;
+    test.spec().filter(|spec| spec.election_safety == Some(true))?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
     let problem = (!test.without_other_groups(nemesis).iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());

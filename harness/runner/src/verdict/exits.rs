@@ -4,7 +4,6 @@ use splitbrain_drivers::secrets::{Length, MASK, truncated};
 use splitbrain_nemesis::process::{
     ExitClass, RecordedExit, UnexpectedExit, describe_exit_status, is_program_error, reason_for_exit,
 };
-use splitbrain_reports::assessment::Warning;
 
 use crate::config::test_file::Test;
 
@@ -13,47 +12,29 @@ const PATTERN_CHARS_MIN: usize = 8;
 /// How much of a line is searched for a pattern. The event log keeps about as much.
 const LINE_CHARS_MAX: usize = 4_000;
 
-fn describe(exit: &RecordedExit, remark: &str) -> String {
-    let times = match exit.count {
-        1 => String::new(),
-        count => format!("{count} times; "),
-    };
-    format!("{} ({times}{remark})", exit.exit.summary())
-}
-
 /// A note for each expected exit.
 pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
-    exits.iter().filter_map(|exit| match exit.class {
-        ExitClass::Injected => Some(describe(
-            exit,
-            "expected, because its output names the injected error",
-        )),
-        ExitClass::Declared => Some(describe(exit, "expected, because `expected-exits` declares it")),
-        _ => None,
+    exits.iter().map(|exit| {
+        let times = match exit.count {
+            1 => String::new(),
+            count => format!("{count} times; "),
+        };
+        let reason = match exit.class {
+            ExitClass::Injected => "its output names the injected error",
+            ExitClass::Declared => "the system file declares it",
+        };
+        format!("{} ({times}expected, because {reason})", exit.exit.summary())
     })
 }
 
-/// A warning for each other one.
-pub(crate) fn warnings(exits: &[RecordedExit]) -> impl Iterator<Item = Warning> {
-    unexplained(exits).map(|exit| Warning::new("unexplained-exit", describe(exit, "not declared")))
-}
-
-fn unexplained(exits: &[RecordedExit]) -> impl Iterator<Item = &RecordedExit> {
-    exits.iter().filter(|exit| exit.class == ExitClass::Unexplained)
-}
-
-/// The line of the user's system file that would declare the crashes and the unexplained exits.
-pub(crate) fn declaration_hint(
-    test: &Test,
-    crashes: &[UnexpectedExit],
-    exits: &[RecordedExit],
-) -> Option<String> {
+/// The line of the user's system file that would declare the crashes.
+pub(crate) fn declaration_hint(test: &Test, crashes: &[UnexpectedExit]) -> Option<String> {
     let file = test
         .spec()
         .filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
-    let deaths = crashes.iter().chain(unexplained(exits).map(|exit| &exit.exit));
     let mut patterns = file.expected_exits.clone();
-    for pattern in deaths
+    for pattern in crashes
+        .iter()
         .filter(|death| !is_program_error(death.status))
         .map(pattern)
     {

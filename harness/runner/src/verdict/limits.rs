@@ -27,7 +27,7 @@ pub(crate) fn of_test(test: &Test) -> Vec<Limit> {
         .iter()
         .any(|it| it.variant.corrupts_minority())
     {
-        let detail = "a node that read a corrupted file may exit, restart or stop serving without a finding";
+        let detail = "a node that read a corrupted file is not required to serve";
         limits.push(Limit::of_configuration("corrupted-nodes", detail, None));
     }
     if test.has_unread_spare() {
@@ -95,13 +95,13 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
     })
 }
 
-/// All increments of a counter look alike, so one without an outcome can hide another that was lost or applied twice.
+/// An update of a counter without an outcome can hide another of the same amount that was lost or applied twice.
 pub(crate) fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
     let is_counter = matches!(test.ops()?.model, Model::BuiltIn(BuiltIn::Counter));
     let detail = format!(
-        "up to {indeterminate} lost or duplicated updates are undetectable, because as many have no outcome"
+        "{indeterminate} updates have no outcome, and can hide lost or duplicated ones whose amounts they add up to"
     );
-    let advice = "use `splitbrain hunt`, whose runs are short, or the workload set or register, whose updates are unique".to_owned();
+    let advice = "also use the workload set or register, whose updates are unique".to_owned();
     (is_counter && indeterminate > 0).then(|| Limit::of_run("counter-range", detail, Some(advice)))
 }
 
@@ -309,7 +309,7 @@ mod tests {
             let options = TestOptions::from_command(&line).unwrap();
             of_counter(&configure(options).unwrap(), indeterminate)
         };
-        assert!(limit("counter", 7).unwrap().detail.starts_with("up to 7 lost"));
+        assert!(limit("counter", 7).unwrap().detail.starts_with("7 updates"));
         assert!(limit("counter", 0).or(limit("set", 7)).is_none());
     }
 }

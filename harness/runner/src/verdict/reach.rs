@@ -165,6 +165,14 @@ impl Observed<'_> {
             Some(format!(
                 "{node} synced nothing in its data directory and wrote {paths}"
             ))
+        } else if has_files
+            && !has_synced
+            && !has_containers
+            && self.files_of(node).all(|it| layer::is_log(&it.path))
+        {
+            Some(format!(
+                "{node} synced nothing and wrote only logs in its data directory"
+            ))
         } else if has_files && !has_synced && container::shares_volumes(self.test, node.index()) {
             Some(format!(
                 "{node} synced nothing on its own volumes, so its data may be on a shared one"
@@ -304,20 +312,12 @@ impl Observed<'_> {
         })
     }
 
-    /// A node without a container can write anywhere, so weaker signs of data outside its disk are a limit.
+    /// A node without a container can write anywhere. If it syncs its data directory, its other files are probably temporary.
     fn possibly_elsewhere(&self, faults: &[FaultRecord]) -> Condition {
         let problem = |node: Node| {
-            let (paths, mut written) = (self.data_off_disk(node), self.files_of(node).peekable());
-            let has_only_logs = written.peek().is_some() && written.all(|event| layer::is_log(&event.path));
-            match (self.has_synced(node), paths.is_empty()) {
-                (true, false) => Some(format!(
-                    "{node} also wrote {paths}, where disk faults have no effect"
-                )),
-                (false, true) if has_only_logs => Some(format!(
-                    "{node} synced nothing and wrote only logs in its data directory, so its data may be where disk faults have no effect"
-                )),
-                _ => None,
-            }
+            let paths = self.data_off_disk(node);
+            (self.has_synced(node) && !paths.is_empty())
+                .then(|| format!("{node} also wrote {paths}, where disk faults have no effect"))
         };
         let applies = self.test.spec().is_some_and(|file| !file.has_containers());
         let loses_power = |kind| applies && matches!(kind, FaultKind::Power | FaultKind::TornWrite);

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome, Warning};
+use splitbrain_reports::assessment::{Finding, Gap, Limit, RuleOutcome};
 
 use crate::config::test_file::Test;
-use crate::load::service::{Cause, NeverServed, Operation, Pending};
+use crate::load::service::{Cause, Operation, Pending};
 use crate::output;
 
 /// The name of its gaps and limits.
@@ -38,6 +38,11 @@ fn responsible(pending: &Pending) -> usize {
     pending.last_failure.receiver.unwrap_or(pending.node)
 }
 
+/// Without roles, a node that has never served what a single peer does may be its standby.
+fn may_be_standby(pending: &Pending) -> bool {
+    !pending.has_role && pending.serving_peers.len() == 1
+}
+
 impl Unserved {
     /// Whether only the load of the host prevents a finding.
     pub(crate) fn is_host_busy(&self) -> bool {
@@ -53,7 +58,10 @@ impl Unserved {
     /// Whether it gives a confirmed finding.
     fn is_certain(&self) -> bool {
         let is_lost = |it: &Pending| {
-            it.is_lost(self.now_ns, self.recovery_time) && it.last_failure.cause != Cause::Conflict
+            it.is_lost(self.now_ns, self.recovery_time)
+                && it.last_failure.cause != Cause::Conflict
+                && !it.is_slow
+                && !may_be_standby(it)
         };
         self.refused().any(is_lost)
             && !self.is_host_busy()
@@ -134,10 +142,14 @@ impl Unserved {
         };
         let mut lost = self
             .refused()
-            .filter(|it| it.is_lost(self.now_ns, self.recovery_time));
+            .filter(|it| it.is_lost(self.now_ns, self.recovery_time) && !it.is_slow);
         match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
             _ if sentences.is_empty() => RuleOutcome::Held,
             (_, Some(exemption)) => gap(exemption, see_node_logs(test)),
+            (None, _) if self.refused().any(|it| it.is_slow) => gap(
+                "the system may only be slower than the timeout",
+                &format!("raise --op-timeout (now {})", test.op_timeout),
+            ),
             (None, _) => gap("too few requests failed to report a finding", "raise --rate"),
             _ if self.is_host_busy() => gap("the host may be overloaded", "stop other programs"),
             (Some(first), None) => {
@@ -147,6 +159,7 @@ impl Unserved {
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
+                finding.evidence.extend(never_served(test, first));
                 (finding.key, finding.last_served_ns) = (first.key, first.last_served_ns);
                 finding.message = Some(message(test, &first.last_failure.error));
                 if let Some(caveat) = self.overload.as_ref().err().or(self.caveat.as_ref()) {
@@ -155,6 +168,9 @@ impl Unserved {
                 if lost.clone().all(|it| it.last_failure.cause == Cause::Conflict) {
                     finding
                         .mark_unconfirmed("conflicts may be contention; lower --concurrency or raise --keys");
+                }
+                if lost.clone().all(may_be_standby) {
+                    finding.mark_unconfirmed("the node may be a standby, because no roles are known");
                 }
                 // The program may report a result, such as a lack of stock, as a rejection.
                 if test.has_own_workload() && lost.all(|it| it.may_be_result) {
@@ -204,29 +220,22 @@ impl Unserved {
     }
 }
 
-/// Names the nodes that never served an operation: with a warning if a peer did in the same role, or else with a limit.
-pub(crate) fn never_served(test: &Test, never: &[NeverServed]) -> (Vec<Warning>, Vec<Limit>) {
-    let (nodes, mut warnings, mut limits) = (test.all_nodes(), Vec::new(), Vec::new());
-    for of_node in never.chunk_by(|a, b| a.node == b.node) {
-        let (first, names) = (
-            &of_node[0],
-            list(of_node.iter().map(|it| name(test, it.operation))),
-        );
-        let role = if first.has_same_role {
-            " in the same role"
-        } else {
-            ""
-        };
-        let detail = format!(
-            "{} never served {names}, although {} did{role}; its last error was `{}`",
-            nodes[first.node], nodes[first.peer], first.error
-        );
-        match first.has_same_role {
-            true => warnings.push(Warning::new("never-served", detail)),
-            false => limits.push(Limit::of_run("never-served", detail, None)),
+/// For an operation that a node has never served: which nodes do, and how to declare that.
+fn never_served(test: &Test, pending: &Pending) -> Option<String> {
+    let nodes = test.all_nodes();
+    let declaration = match test.spec().filter(|_| test.maelstrom().is_none()) {
+        None => "",
+        Some(_) if pending.has_role => "; if that is intended, set `standbys = true` in the system file",
+        Some(_) => {
+            "; if that is intended, add a `status` with `leader` to [client], or set `standbys = true` in the system file"
         }
-    }
-    (warnings, limits)
+    };
+    Some(format!(
+        "{} has never served {}, although {} does{declaration}",
+        nodes[pending.node],
+        name(test, pending.operation),
+        nodes[*pending.serving_peers.first()?]
+    ))
 }
 
 /// Where to find the logs of the nodes. A run does not store those of an existing cluster.
@@ -325,6 +334,9 @@ mod tests {
                 cause: Cause::Rejection,
             },
             late_response: None,
+            is_slow: false,
+            serving_peers: Vec::new(),
+            has_role: true,
             may_be_result: false,
             has_moved: false,
         };
@@ -395,6 +407,28 @@ mod tests {
         let outcome = outcome(|it| it.pending[0].late_response = Some("`the disk is full`".to_owned()));
         assert!(matches!(outcome, RuleOutcome::Violated(finding)
             if finding.summary.ends_with("the last late response was `the disk is full`")));
+    }
+
+    #[test]
+    fn a_success_after_the_timeout_is_no_loss_of_service() {
+        let RuleOutcome::NotChecked(gap) = outcome(|it| it.pending[0].is_slow = true) else {
+            panic!()
+        };
+        assert!(gap.advice.unwrap().contains("--op-timeout"));
+    }
+
+    #[test]
+    fn a_node_that_never_serves_may_be_a_standby_only_without_roles_and_beside_one_server() {
+        for (has_role, peers, is_confirmed) in [
+            (true, vec![0], true),
+            (false, vec![0, 2], true),
+            (false, vec![0], false),
+        ] {
+            let outcome =
+                outcome(|it| (it.pending[0].has_role, it.pending[0].serving_peers) = (has_role, peers));
+            assert!(matches!(outcome, RuleOutcome::Violated(finding)
+                if finding.confirmed == is_confirmed && finding.evidence == ["n2 has never served write, although n1 does"]));
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Condition, FaultRecord, L
 
 use super::evidence::{SUITE, condition};
 use crate::config::test_file::Test;
-use crate::suite::Outcome;
+use crate::suite::{ALWAYS, Outcome};
 
 /// How many of the faults before a violation are listed with it.
 const FAULTS_LISTED: usize = 8;
@@ -94,7 +94,7 @@ pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[FaultRecord]) -
     let was_evaluated = |assertion: &Assertion| {
         could_have_failed(assertion)
             && assertion.kind != "unreachable"
-            && (!suite.only_precedes_faults || assertion.kind.starts_with("always"))
+            && (!suite.only_precedes_faults || assertion.kind.starts_with(ALWAYS))
     };
     if test.is_driverless() && !suite.assertions.iter().any(was_evaluated) {
         problems.push(
@@ -115,6 +115,7 @@ pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[FaultRecord]) -
             advice,
         ));
     }
+    conditions.extend(reached(&suite.assertions));
     if let Some(overlapped) = suite
         .overlapped_faults
         .filter(|_| test.is_driverless() && !faults.is_empty())
@@ -130,4 +131,18 @@ pub(crate) fn conditions(test: &Test, suite: &Outcome, faults: &[FaultRecord]) -
         ));
     }
     conditions
+}
+
+/// An `always` assertion that is declared must be evaluated, as in Antithesis.
+fn reached(assertions: &[Assertion]) -> Option<Condition> {
+    let mut always = assertions.iter().filter(|it| it.kind == ALWAYS).peekable();
+    always.peek()?;
+    let unreached = Vec::from_iter(always.filter(|it| it.status == Status::Unreached));
+    let problem = unreached.first().map(|first| match unreached.len() - 1 {
+        0 => format!("{} was never reached", first.title()),
+        others => format!("{} and {others} more were never reached", first.title()),
+    });
+    let advice = || "make the test reach it, or use `always_or_unreachable` if it is optional".to_owned();
+    let met = "every `always` assertion was evaluated";
+    Some(condition("assertions-reached", met, problem.as_slice(), advice))
 }

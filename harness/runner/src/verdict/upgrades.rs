@@ -10,7 +10,7 @@ use splitbrain_reports::results::Condition;
 use super::evidence;
 use crate::config::test_file::Test;
 
-/// The condition, if it is not met. It is required only if no node changed its version in a requested direction.
+/// The condition, if it is not met.
 pub(crate) fn condition(test: &Test, effects: &[(String, Effects)]) -> Option<Condition> {
     if test.schedule_file.is_some() || !test.nemesis.contains(&FaultKind::Upgrade) {
         return None;
@@ -39,10 +39,7 @@ fn of_changes(changes: &BTreeSet<(Node, bool)>, nodes: usize, is_round_trip: boo
         ),
     };
     let advice = || format!("raise --time-limit, so that the run has time for {faults} upgrade faults");
-    (last_direction < nodes).then(|| Condition {
-        required: last_direction == 0,
-        ..evidence::condition("nodes-upgraded", "", &[problem], advice)
-    })
+    (last_direction < nodes).then(|| evidence::condition("nodes-upgraded", "", &[problem], advice))
 }
 
 #[cfg(test)]
@@ -50,17 +47,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_partial_upgrade_is_a_limit_and_a_missing_direction_is_a_gap() {
+    fn every_node_must_change_its_version_in_each_direction() {
         let is_required = |upgraded: u16, downgraded: u16, is_round_trip| {
             let up = (1..=upgraded).map(|number| (Node(number), true));
             let down = (1..=downgraded).map(|number| (Node(number), false));
             of_changes(&up.chain(down).collect(), 3, is_round_trip).map(|it| it.required)
         };
         assert_eq!(is_required(3, 0, false), None);
-        assert_eq!(is_required(1, 0, false), Some(false));
+        assert_eq!(is_required(1, 0, false), Some(true));
         assert_eq!(is_required(0, 0, false), Some(true));
         assert_eq!(is_required(3, 3, true), None);
-        assert_eq!(is_required(3, 1, true), Some(false));
+        assert_eq!(is_required(3, 1, true), Some(true));
         assert_eq!(is_required(3, 0, true), Some(true));
     }
 }

@@ -1,5 +1,6 @@
 //! The field of a search: all that may be varied for this system on this host.
 
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
@@ -197,17 +198,27 @@ impl Field {
             .copied()
     }
 
+    /// Whether a workload has registers, and a read mode claims more of them than eventual consistency.
+    fn is_main(&self, workload: &Workload) -> bool {
+        let mut claims = self
+            .system
+            .read_modes()
+            .iter()
+            .filter_map(|mode| claims::model_of(mode.claim));
+        workload.ops.is_none() && claims.any(|it| it != Consistency::Eventual)
+    }
+
     /// Mostly registers, and otherwise any other workload.
     pub(super) fn workload(&self, random: &mut Random) -> &'static Workload {
         let (registers, others): (Vec<_>, Vec<_>) =
-            self.workloads.iter().copied().partition(|it| it.ops.is_none());
+            self.workloads.iter().copied().partition(|it| self.is_main(it));
         let takes_registers = !registers.is_empty() && (others.is_empty() || prefers_main(random));
         random.choose(if takes_registers { &registers } else { &others })
     }
 
     /// Registers if the hunt has them, and otherwise mostly the first workload.
     pub(super) fn registers_or_any(&self, random: &mut Random) -> &'static Workload {
-        let registers = self.workloads.iter().find(|it| it.ops.is_none());
+        let registers = self.workloads.iter().find(|it| self.is_main(it));
         let main = registers.or_else(|| self.workloads.first().filter(|_| prefers_main(random)));
         main.copied().unwrap_or_else(|| random.choose(&self.workloads))
     }

@@ -22,6 +22,8 @@ const LOAD_MAX_MS: u64 = 30_000;
 const LOAD_TO_START: u64 = 10;
 /// The duration of the first run of each workload. Shallow bugs appear at once.
 const FIRST_MS: u64 = 5_000;
+/// How many such runs a workload gets until one has tested it.
+const FIRST_ATTEMPTS: usize = 3;
 /// The least number of failover times in a run of episodes.
 const FAILOVERS: u64 = 8;
 /// The name of the run with the default schedule of `run`.
@@ -45,7 +47,7 @@ const UPGRADE_GAP_MS: u64 = 700;
 /// Generates one run after the other.
 pub(super) struct Generator {
     random: Random,
-    /// The workloads that are still to have their first run.
+    /// The workloads in the reverse order of their first runs. Each occurs several times, because a run may fail to test it.
     first: Vec<&'static Workload>,
     /// How many runs were generated.
     turn: usize,
@@ -58,7 +60,7 @@ pub(super) struct Generator {
 
 impl Generator {
     pub(super) fn new(seed: u64, field: &Field) -> Self {
-        let mut first = field.workloads.clone();
+        let mut first = field.workloads.repeat(FIRST_ATTEMPTS);
         first.reverse();
         Self {
             random: Random::new(seed, "hunt"),
@@ -121,9 +123,8 @@ impl Generator {
         })
     }
 
-    /// What `splitbrain run` does; `None` if the hunt has none of its faults. It has no time limit, which would replace its
-    /// episodes with faults at fixed times.
-    pub(super) fn default_run(&mut self, field: &Field) -> Option<Trial> {
+    /// The number of nodes and the types of fault of the default run; `None` if the hunt has none of them.
+    pub(super) fn default_cluster(field: &Field) -> Option<(u16, Vec<FaultKind>)> {
         let mut kinds = DEFAULT_KINDS.to_vec();
         let usual_size = field.system.properties().default_size.voters;
         let nodes = if field.sizes.contains(&usual_size) {
@@ -132,9 +133,12 @@ impl Generator {
             field.sizes[0]
         };
         kinds.retain(|kind| field.has_kind(*kind) && !kind.variants(nodes.into()).is_empty());
-        if kinds.is_empty() {
-            return None;
-        }
+        (!kinds.is_empty()).then_some((nodes, kinds))
+    }
+
+    /// What `splitbrain run` does. It has no time limit, which would replace its episodes with faults at fixed times.
+    pub(super) fn default_run(&mut self, field: &Field) -> Option<Trial> {
+        let (nodes, kinds) = Self::default_cluster(field)?;
         let workload = field.usual_workload()?;
         let mut load = Load::Default.flags(field, workload, &kinds, 0, &mut self.random);
         load.push((
@@ -155,9 +159,16 @@ impl Generator {
         self.turn > 0
     }
 
+    /// The workload whose first run is due.
+    pub(super) fn next_untested(&mut self, field: &Field) -> Option<&'static str> {
+        self.first
+            .retain(|it| field.untested.workloads.contains(&it.name));
+        self.first.last().map(|it| it.name)
+    }
+
     fn bursts(&mut self, field: &Field, times: Times, load_ms: u64) -> Trial {
+        let is_first = self.next_untested(field).is_some();
         let random = &mut self.random;
-        let is_first = !self.first.is_empty();
         let load_ms = if is_first { FIRST_MS } else { load_ms };
         let workload = self.first.pop().unwrap_or_else(|| field.workload(random));
         let mut kinds = field.swarm(times.has_episodes(field, field.sizes[0]), random);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use splitbrain_reports::assessment::{Assessment, ClosedBy, Gap, Limit, Warning};
+use splitbrain_reports::assessment::{Assessment, ClosedBy, Gap, Limit};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
@@ -71,15 +71,17 @@ impl Observed {
         self.all.add_lasting(&run, directory);
     }
 
-    /// Warns if a complete run has an undecided claim. Violations are often the histories that take a checker longest.
+    /// Opens a gap if a complete run has an undecided claim. Violations are often the histories that take a checker longest.
     pub(super) fn add_complete(&mut self, results: &RunResults, directory: &Path) {
         let run = &results.assessment;
         let mut claims = results.claims.iter();
         let undecided = claims.find(|it| it.verdict == ClaimVerdict::Unknown && !it.lacks_operations);
         let is_reported = !run.findings.is_empty() || run.gaps.iter().any(|it| it.name == HISTORY_CHECKED);
         if let Some(claim) = undecided.filter(|_| !is_reported) {
-            let detail = format!("{} was not decided in a run: {}", claim.read_mode, claim.reason);
-            self.all.warn(Warning::new("undecided", detail), directory);
+            let detail = format!("{} was not decided: {}", claim.read_mode, claim.reason);
+            let mut undecided = Assessment::default();
+            undecided.gaps.push(Gap::new("undecided", detail, None));
+            self.all.add_lasting(&undecided, directory);
         }
     }
 

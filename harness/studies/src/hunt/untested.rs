@@ -7,6 +7,7 @@ use splitbrain_reports::assessment::{Gap, Limit};
 use splitbrain_reports::results::{ClaimVerdict, FaultRecord, JOINT, RunResults};
 
 use super::field::Field;
+use super::generator::DEFAULT_KINDS;
 use super::record::UNFINISHED;
 use super::{HuntOptions, loads};
 
@@ -22,9 +23,9 @@ pub(super) struct Untested {
     /// Whether the hunt injects faults, so that a run without one does not test its workload.
     needs_faults: bool,
     /// The workloads without a complete run.
-    workloads: Vec<&'static str>,
-    /// Whether the user has named the workloads, so that a pass requires each.
-    requires_workloads: bool,
+    pub(super) workloads: Vec<&'static str>,
+    /// Whether a pass requires a complete run with the defaults of `run`, and there has been none.
+    pub(super) default_run: bool,
     /// By type, why a fault had no effect.
     no_effect: BTreeMap<String, String>,
     /// The types of fault that took effect in no complete run.
@@ -48,7 +49,6 @@ impl Untested {
             read_modes,
             needs_faults,
             workloads: field.workloads.iter().map(|it| it.name).collect(),
-            requires_workloads: !options.workload.is_empty(),
             untried_kinds: kinds.clone(),
             kinds,
             requested,
@@ -64,9 +64,14 @@ impl Untested {
             .filter(|kind| self.requested.contains(kind))
     }
 
-    /// Whether a workload or a type of fault that the user has named is still untested.
+    /// Whether a pass still requires a run of this workload.
+    pub(super) fn requires(&self, workload: &str) -> bool {
+        !self.is_partial && self.workloads.contains(&workload)
+    }
+
+    /// Whether a workload, or a type of fault that the user has named, is still untested.
     pub(super) fn has_requests(&self) -> bool {
-        self.requested_kinds().next().is_some() || self.requires_workloads && !self.workloads.is_empty()
+        self.requested_kinds().next().is_some() || !self.workloads.is_empty()
     }
 
     /// Whether a pass still requires a run that upgrades every node.
@@ -104,11 +109,10 @@ impl Untested {
 
     pub(super) fn gaps(&self) -> Vec<Gap> {
         let kinds = Vec::from_iter(self.requested_kinds().map(FaultKind::name));
-        let workloads = Vec::from_iter(self.workloads.iter().copied().filter(|_| self.requires_workloads));
         let of_names = [
             ("read mode", &self.read_modes, "read-mode"),
             ("fault", &kinds, "nemesis"),
-            ("workload", &workloads, "workload"),
+            ("workload", &self.workloads, "workload"),
         ];
         let of_names = of_names
             .into_iter()
@@ -137,7 +141,18 @@ impl Untested {
             );
             Some(Gap::new(UNFINISHED, detail, None))
         });
-        without_effect.chain(of_names).collect()
+        let default_run = self.default_run.then(|| {
+            let fix = format!(
+                "raise --budget, or see why with `run --nemesis {}`",
+                DEFAULT_KINDS.map(FaultKind::name).join(",")
+            );
+            Gap::new(
+                UNFINISHED,
+                format!("The default run was not completed; {fix}."),
+                Some(fix),
+            )
+        });
+        without_effect.chain(default_run).chain(of_names).collect()
     }
 
     /// The untested types of fault that a pass does not require. As a limit, they reach the report of a campaign too.
@@ -156,15 +171,10 @@ impl Untested {
                 self.read_modes.join(", ")
             )
         });
-        let fix = match (self.requires_workloads, self.is_partial) {
-            (true, _) => "Raise --budget",
-            (false, true) => "Select one with --workload",
-            (false, false) => "Raise --budget, or use --workload",
-        };
         let scope = if self.needs_faults { " with a fault" } else { "" };
-        let workloads = (!self.workloads.is_empty()).then(|| {
+        let workloads = (self.is_partial && !self.workloads.is_empty()).then(|| {
             format!(
-                "Workloads without a complete run{scope}: {}. {fix}.",
+                "Workloads without a complete run{scope}: {}. Select one with --workload.",
                 self.workloads.join(", ")
             )
         });
@@ -208,11 +218,15 @@ mod tests {
     }
 
     #[test]
-    fn a_workload_that_the_user_has_not_named_is_only_an_omission() {
-        let untested = Untested {
+    fn a_pass_requires_the_default_run_and_every_workload_unless_strategies_are_selected() {
+        let mut untested = Untested {
             workloads: vec!["set"],
+            default_run: true,
             ..Untested::default()
         };
+        let gaps = untested.gaps();
+        assert!(gaps[0].detail.contains("default run") && gaps[1].detail.contains("workload set"));
+        (untested.is_partial, untested.default_run) = (true, false);
         assert!(untested.gaps().is_empty());
         assert!(untested.omissions()[0].contains("complete run: set."));
     }
@@ -223,7 +237,6 @@ mod tests {
         let mut untested = Untested {
             read_modes: vec!["a", "b"],
             workloads: vec!["set"],
-            requires_workloads: true,
             kinds: vec![Kill, Pause, Power],
             requested: vec![Kill, Power],
             ..Untested::default()
@@ -300,12 +313,16 @@ mod tests {
             modes_without_faults: vec!["a"],
             needs_faults: true,
             workloads: vec!["set"],
-            requires_workloads: true,
             ..Untested::default()
         };
-        assert!(untested.omissions()[0].contains("complete run with a fault: set."));
+        assert!(
+            untested
+                .gaps()
+                .iter()
+                .any(|it| it.detail.contains("workload set"))
+        );
         let mut results = run("a", FaultKind::Kill);
-        for (proven, open) in [(false, (1, 2)), (true, (0, 0))] {
+        for (proven, open) in [(false, (1, 1)), (true, (0, 0))] {
             results.faults[0].proven = proven;
             untested.learn(&results, Some("set"), true);
             assert_eq!((untested.gaps().len(), untested.omissions().len()), open);

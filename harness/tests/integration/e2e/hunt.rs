@@ -195,13 +195,15 @@ fn a_default_workload_that_cannot_check_the_claim_is_skipped() {
 }
 
 #[test]
-fn a_hunt_names_the_workloads_that_had_no_run() {
+fn a_hunt_is_unknown_without_its_default_run_and_a_run_of_each_workload() {
     let workspace = support::Workspace::new();
     let hunt = "hunt zab --workload=register,set --nemesis=pause --no-simulator --jobs=1 --budget=1s";
-    let output = workspace.command(hunt).output().unwrap();
     support::assert_contains(
-        &said(&output),
-        &["Workloads without a complete run with a fault:", "set."],
+        &workspace.expect(hunt, 3),
+        &[
+            "The default run was not completed",
+            "No complete run tested the workload set",
+        ],
     );
 }
 

@@ -30,6 +30,7 @@ mod plain_files;
 mod processes;
 mod robustness;
 mod runs;
+mod safe_defaults;
 mod scenarios;
 mod secrets;
 mod sessions;

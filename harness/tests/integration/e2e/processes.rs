@@ -154,7 +154,7 @@ fn a_restart_policy_does_not_excuse_a_signal_during_shutdown() {
 }
 
 #[test]
-fn an_exit_under_a_restart_policy_is_a_crash_if_it_has_an_undeclared_crash_report() {
+fn an_exit_under_a_restart_policy_is_a_crash_unless_it_is_declared() {
     let workspace = Workspace::with_faults(&["terminate one 500ms 2500ms"]);
     let run = |message: &str, declaration: &str, code| {
         let script = format!("trap 'echo {message}; exit 2' TERM; echo ready; sleep 600 & wait");
@@ -180,8 +180,8 @@ fn an_exit_under_a_restart_policy_is_a_crash_if_it_has_an_undeclared_crash_repor
         &["status 2: panic: nil map (expected"],
     );
     assert_contains(
-        &run("lost the quorum", "", 0),
-        &["warning: n1: sh exited with status 2: lost the quorum"],
+        &run("lost the quorum", "", 4),
+        &["n1: sh exited with status 2: lost the quorum"],
     );
 }
 

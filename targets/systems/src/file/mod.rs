@@ -153,6 +153,12 @@ pub struct SystemSpec {
     /// Regular expressions for the messages with which a node may exit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub expected_exits: Vec<String>,
+    /// Whether a node may exit in any way once it has read a corrupted file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub exits_on_corruption: bool,
+    /// Whether a node may never serve an operation that its peers serve.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub standbys: bool,
     /// Whether its programs report assertions through an Antithesis SDK. Images and test commands imply it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub assertions: bool,
@@ -201,8 +207,9 @@ pub struct SystemSpec {
     pub(crate) clock_drift_option: Option<String>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) observers: bool,
+    /// Whether a term has at most one leader. By default, that is claimed if the driver reports election terms.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) election_safety: bool,
+    pub election_safety: Option<bool>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) logs: Vec<String>,
     #[serde(default, skip_serializing_if = "is_default")]

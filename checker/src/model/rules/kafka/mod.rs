@@ -117,7 +117,7 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
         findings.warn("cycles with write-write dependencies (G0) were not checked, because Kafka interleaves the sends of transactions");
     }
     if !summary.has_acknowledgements {
-        findings.warn("no send was acknowledged, so no message had to be delivered");
+        findings.inconclusive(|| "no send was acknowledged, so no message had to be delivered".to_owned());
     }
     Ok(findings.report(logs.count()))
 }

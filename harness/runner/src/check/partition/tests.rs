@@ -101,7 +101,7 @@ fn test() -> Test {
 
 fn limits(test: &Test) -> JudgeOptions {
     // The last quarter of the history stands for the final reads.
-    JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(10 * (OPS - OPS / 4)))
+    JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(10 * (OPS - OPS / 4)), None)
 }
 
 fn parts<'a>(test: &'a Test, file: &'a Path) -> Parts<'a> {

@@ -23,7 +23,8 @@ use super::call_claims::{Errors, advise_lower_rate, finding, is_selected};
 use super::claim_checker::{ClaimChecker, Context, Finding};
 use super::claims::context;
 use super::leases::Tolerance;
-use super::{JudgeOptions, JudgedCalls, RunHistory, judge_calls, memory, observations, rules, run_history};
+use super::observations::{Evidence, Weakness};
+use super::{JudgeOptions, JudgedCalls, RunHistory, judge_calls, memory, rules, run_history};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -153,8 +154,8 @@ impl<'a> Streamed<'a> {
     ) -> Attempt<Option<Finding>> {
         let Some(found) = report else { return Ok(None) };
         let (shown, model) = (calls(&found.excerpt), self.ops.model);
-        let checked = (found.calls, self.weakness(selection)?);
-        let result = rules::of_excerpt(shown, checked, found.report, rule, model, true);
+        let mut result = rules::of_excerpt(shown, found.calls, found.report, rule, model, true);
+        result.weaken(self.weakness(selection)?);
         Ok(Some(finding(
             self.ops,
             result.into(),
@@ -164,16 +165,15 @@ impl<'a> Streamed<'a> {
     }
 
     /// Why a valid verdict would be weak evidence.
-    fn weakness(&self, selection: &Selection<'_>) -> Attempt<Option<&'static str>> {
-        let mut is_observed = false;
+    fn weakness(&self, selection: &Selection<'_>) -> Attempt<Option<Weakness>> {
+        let (mut evidence, model) = (Evidence::default(), self.ops.model);
         selection.scan(|entry| {
-            is_observed = self.ops.model.observes(entry.outline());
-            match is_observed {
-                true => ControlFlow::Break(()),
-                false => ControlFlow::Continue(()),
-            }
+            evidence.add(entry.outline(), model);
+            evidence
+                .weakness(model)
+                .map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(()))
         })?;
-        Ok(observations::unless(is_observed))
+        Ok(evidence.weakness(model))
     }
 
     fn by_windows(&self, selection: &Selection<'_>, limits: &JudgeOptions) -> Attempt<Option<Finding>> {
@@ -182,11 +182,12 @@ impl<'a> Streamed<'a> {
             None => return Ok(None),
             Some(Err(window)) => window,
             Some(Ok(ops)) => {
-                let weakness = self
-                    .weakness(selection)?
-                    .map_or(String::new(), |why| format!("; {why}"));
-                let reason = format!("held over {}{weakness}", output::plural(ops as u64, "op"));
-                return Ok(Some(plain(ClaimVerdict::Valid, reason)));
+                let held = format!("held over {}", output::plural(ops as u64, "op"));
+                return Ok(Some(match self.weakness(selection)? {
+                    None => plain(ClaimVerdict::Valid, held),
+                    Some(it) if it.is_vacuous() => plain(ClaimVerdict::Unknown, it.text().to_owned()),
+                    Some(it) => plain(ClaimVerdict::Valid, format!("{held}; {}", it.text())),
+                }));
             }
         };
         // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size

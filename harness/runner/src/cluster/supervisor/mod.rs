@@ -24,7 +24,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, raise, signal};
 use splitbrain_clock::real;
 use splitbrain_nemesis::process::{CORRUPTED, SupervisedExit, is_program_error, reported_signal};
-use splitbrain_systems::{Container, NodePlan, Ready, Task};
+use splitbrain_systems::{Container, NodePlan, Task};
 
 use super::container::Entered;
 use super::membership::orders;
@@ -113,8 +113,8 @@ struct Supervisor<'a> {
     running: Vec<(usize, Child, Option<Instant>)>,
     /// The processes that have a restart policy and have yet to recover, by their indexes.
     attempts: BTreeMap<usize, Attempt>,
-    /// When each of those last started, until it has been ready, and the sizes of the logs then.
-    starts: BTreeMap<usize, (Option<Instant>, [u64; 2])>,
+    /// The sizes of the logs when each process with a restart policy last started.
+    starts: BTreeMap<usize, [u64; 2]>,
     /// How many processes it has started.
     spawned: u64,
     container: Option<Entered>,
@@ -174,12 +174,7 @@ impl Supervisor<'_> {
                         })?
                     }
                 };
-                let Some(check) = check else {
-                    if task.repeats && task.ready != Ready::default() {
-                        fs::write(self.readiness(index), "")?;
-                    }
-                    break;
-                };
+                let Some(check) = check else { break };
                 if let Some(failures) = probe.unhealthy_after() {
                     let reason = format!("{check}, and has used up its `retries` ({failures})");
                     exec::write_atomically(&self.dir.join(UNHEALTHY), reason.as_bytes())?;
@@ -290,33 +285,14 @@ impl Supervisor<'_> {
         self.dir.join(format!("{COMPLETED}-{index}"))
     }
 
-    /// The file that shows that a process with a restart policy has been ready at some time.
-    fn readiness(&self, index: usize) -> PathBuf {
-        self.dir.join(format!("ready-{index}"))
-    }
-
-    /// A process without a readiness check has been ready once it has stayed up.
-    fn note_uptime(&mut self, index: usize) -> io::Result<()> {
-        let began = self.starts.get_mut(&index).map(|(began, _)| began);
-        let is_stable = began.and_then(|it| it.take_if(|it| it.elapsed() >= restarts::STABLE_AFTER));
-        match is_stable.is_some() && self.plan.processes[index].ready == Ready::default() {
-            true => fs::write(self.readiness(index), ""),
-            false => Ok(()),
-        }
-    }
-
     /// Reports an exit that does not end the node to the harness, which decides whether it is a crash.
-    fn report_exit(&self, index: usize, pid: u32, status: ExitStatus, has_memory: bool) -> io::Result<()> {
+    fn report_exit(&self, index: usize, pid: u32, status: ExitStatus) -> io::Result<()> {
         self.pause(Duration::ZERO);
         let exit = SupervisedExit {
             name: self.plan.processes[index].name.clone(),
             pid,
             status,
-            is_failed_start: match is_program_error(status) {
-                true => !has_memory,
-                false => !self.readiness(index).exists(),
-            },
-            output: [self.starts[&index].1, restarts::output_position()],
+            output: [self.starts[&index], restarts::output_position()],
         };
         exit.append_to(&restarts::exits_file(self.dir))
     }
@@ -336,8 +312,7 @@ impl Supervisor<'_> {
         let mut command = self.command(task, &task.words)?;
         index.inspect(|index| descendants::tag(&mut command, *index));
         if let Some(index) = index.filter(|_| task.repeats) {
-            self.starts
-                .insert(index, (Some(Instant::now()), restarts::output_position()));
+            self.starts.insert(index, restarts::output_position());
         }
         self.spawned += 1;
         sdk::set_variables(
@@ -396,7 +371,7 @@ impl Supervisor<'_> {
                     // SAFETY: the call takes only integers. The child has not been waited for, so the ID is its own.
                     unsafe { libc::kill(child.id().cast_signed(), stop_signal) };
                 }
-                None => self.note_uptime(index)?,
+                None => {}
                 // Its exit has been reported.
                 Some(_) if due.is_some() && is_terminating() => continue,
                 Some(status) if is_terminating() => {
@@ -406,7 +381,7 @@ impl Supervisor<'_> {
                         continue;
                     }
                     if task.repeats {
-                        self.report_exit(index, child.id(), status, has_memory)?;
+                        self.report_exit(index, child.id(), status)?;
                         continue;
                     }
                     if let Some(code) = status.code().filter(|_| !is_program_error(status)) {
@@ -433,7 +408,7 @@ impl Supervisor<'_> {
                 }
                 Some(status) if task.repeats && !reports_exit => {
                     if due.is_none() {
-                        self.report_exit(index, child.id(), status, has_memory)?;
+                        self.report_exit(index, child.id(), status)?;
                     }
                     self.attempts
                         .insert(index, Attempt::new(status.to_string(), self.probe(index, false)));

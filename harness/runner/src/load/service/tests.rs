@@ -280,8 +280,13 @@ fn only_a_late_response_to_a_request_after_the_faults_is_kept() {
         name: "write",
         read_mode: None,
     };
-    service.record_late(0, write, 9 * SECOND, "partitioned".to_owned());
-    service.record_late(1, write, 11 * SECOND, "frozen".to_owned());
+    for (node, second, error) in [(0, 9, "partitioned"), (1, 11, "frozen")] {
+        let response = LateResponse {
+            phrase: error.to_owned(),
+            is_success: false,
+        };
+        service.record_late(node, write, second * SECOND, response);
+    }
     let responses = service
         .pending(&[None; 3], NOW)
         .into_iter()
@@ -364,29 +369,61 @@ fn every_key_must_be_served_again_unless_its_shard_has_moved() {
 }
 
 #[test]
-fn a_node_that_never_serves_is_a_standby_unless_its_peers_serve_in_that_role() {
-    let observe = |nodes: [(Option<bool>, bool); 3]| {
+fn a_node_must_serve_what_its_equals_serve() {
+    let unserved = |nodes: [(Option<bool>, bool); 3], voters, has_standbys| {
         let service = Service::new(3);
+        service.duties.get_or_init(|| Duties { voters, has_standbys });
         send(&service, 0..9, nodes);
-        let never = service.never_served(3).into_iter().filter(|it| it.node == 2);
-        (
-            Vec::from_iter(never.map(|it| it.has_same_role)),
-            service.is_standby(2, nodes[2].0),
-        )
+        let pending = service.pending(&nodes.map(|(role, _)| role), NOW);
+        assert_eq!(service.is_standby(2, nodes[2].0, None), pending.is_empty());
+        Vec::from_iter(pending.into_iter().map(|it| (it.node, it.serving_peers)))
     };
+    for broken in [
+        [(LEADER, true), (FOLLOWER, true), (FOLLOWER, false)],
+        [(FOLLOWER, true), (FOLLOWER, true), (LEADER, false)],
+        [(None, true), (None, true), (None, false)],
+    ] {
+        assert_eq!(unserved(broken, 3, false), [(2, vec![0, 1])]);
+        assert_eq!(unserved(broken, 3, true), []);
+        assert_eq!(unserved(broken, 2, false), []);
+    }
     assert_eq!(
-        observe([(LEADER, true), (FOLLOWER, true), (FOLLOWER, false)]),
-        (vec![true], false)
+        unserved([(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)], 3, false),
+        []
     );
     assert_eq!(
-        observe([(LEADER, true), (FOLLOWER, false), (FOLLOWER, false)]),
-        (vec![], true)
+        unserved([(None, true), (None, false), (None, false)], 3, false),
+        []
     );
-    assert_eq!(
-        observe([(None, true), (None, false), (None, false)]),
-        (vec![false], true)
-    );
-    assert_eq!(observe([(None, true); 3]), (vec![], false));
+}
+
+#[test]
+fn an_operation_that_times_out_gets_one_longer_timeout_in_the_second_half_of_the_recovery_time() {
+    let service = Service::new(1);
+    service.set_recovery_time(Duration::from_secs(40));
+    for second in 0..10 {
+        service.record(&Attempt {
+            node: 0,
+            receiver: Some(0),
+            operation: WRITE,
+            key: None,
+            invoked_ns: second * SECOND,
+            duration: Duration::ZERO,
+            is_leader: None,
+            error: (second > 0).then_some(("timed out", Cause::Timeout)),
+        });
+    }
+    let timeouts = [19, 20, 21].map(|second| service.probe_timeout(0, WRITE, second * SECOND));
+    assert_eq!(timeouts, [None, Some(Duration::from_secs(10)), None]);
+    let is_slow = [19, 20].map(|second| {
+        let response = LateResponse {
+            phrase: String::new(),
+            is_success: true,
+        };
+        service.record_late(0, WRITE, second * SECOND, response);
+        service.pending(&[None], NOW)[0].is_slow
+    });
+    assert_eq!(is_slow, [false, true]);
 }
 
 #[test]

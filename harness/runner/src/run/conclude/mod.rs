@@ -90,6 +90,7 @@ impl<'a> Conclusion<'a> {
             assessment.errors.extend(broken.unconfirmed_by(&checked.claims));
             assessment.findings.extend(broken.undecided_by(&checked.claims));
         }
+        assessment.gaps.extend(after.client_gaps.clone());
         if test.stops_when_decided && after.broken.is_some() {
             assessment.gaps.push(stopped_early("violation"));
         }
@@ -192,7 +193,6 @@ impl<'a> Conclusion<'a> {
         all.extend(limits::of_http());
         all.extend(limits::of_replaced_keys(test, self.examined.counts.total));
         all.extend(limits::of_counter(test, self.examined.counts.info));
-        all.extend(self.recorded.after.client_exception.clone());
         if test.has_own_workload() {
             all.extend(secrets::short_secret_limit());
         }

@@ -18,7 +18,7 @@ use crate::run::rules::OUT_OF_SPACE;
 use crate::store::system_files;
 use crate::suite::FORBIDDEN_LOG;
 use crate::verdict::service::Unserved;
-use crate::verdict::{decision, disk_errors, exits, findings, suite};
+use crate::verdict::{decision, disk_errors, findings, suite};
 
 impl Conclusion<'_> {
     /// The directories that messages may name, and that differ between the runs of one bug.
@@ -85,10 +85,6 @@ impl Conclusion<'_> {
             results.assessment.findings.push(finding);
         }
         results.assessment.findings.extend(after.corrupt_response.clone());
-        results
-            .assessment
-            .warnings
-            .extend(exits::warnings(&self.recorded.exits));
         results.system_error = match (results.ended.is_empty(), &after.corrupt_response) {
             (false, _) => Some(SystemError::Crash),
             (true, Some(_)) => Some(SystemError::MalformedResponse),

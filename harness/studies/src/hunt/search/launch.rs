@@ -120,8 +120,13 @@ impl Search<'_> {
     }
 
     /// The run of the first strategy that is due and possible, as it was generated and as it was fitted to the time `left`.
+    /// The workloads that a pass requires come first.
     fn strategy_run(&mut self, left: Duration) -> Option<[Trial; 2]> {
         let (times, has_begun) = (self.pacing.times(), self.generator.has_begun());
+        let untested = self.generator.next_untested(&self.field);
+        if has_begun && untested.is_some_and(|it| self.field.untested.requires(it)) {
+            return self.generate(BURSTS, left);
+        }
         let share = |it: Strategy| match it.method {
             // Its first run is short, and shows whether the system works at all.
             Method::Bursts if !has_begun => u32::MAX,

@@ -120,6 +120,8 @@ pub(super) struct Search<'a> {
     started: u64,
     /// Whether the run with the defaults of `run` is still to start.
     needs_default_run: bool,
+    /// Whether that run was incomplete, and has been scheduled once more.
+    has_repeated_default_run: bool,
     groups: Option<Groups>,
     /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
     executor: Executor<[Trial; 2]>,
@@ -189,6 +191,11 @@ impl<'a> Search<'a> {
                 .iter()
                 .any(|it| !matches!(it.method, Method::Contention));
         field.untested = Untested::new(&field, options, needs_faults);
+        // The runs for the groups have its episodes.
+        field.untested.default_run = groups.is_none()
+            && options.strategy.is_empty()
+            && !options.crash_points
+            && Generator::default_cluster(&field).is_some();
         let untried = Vec::from_iter(BTreeSet::from_iter(selected.map(|strategy| strategy.name)));
         Ok(Self {
             directory,
@@ -196,8 +203,8 @@ impl<'a> Search<'a> {
             events: Records::default(),
             shares: Shares::new(&strategies),
             generator: Generator::new(seed, &field),
-            // The runs for the groups have its episodes.
-            needs_default_run: groups.is_none() && options.strategy.is_empty(),
+            needs_default_run: field.untested.default_run,
+            has_repeated_default_run: false,
             groups,
             crash_points: CrashPoints::new(&field, seed),
             only_surveys: !options.strategy.is_empty(),

@@ -22,6 +22,7 @@ use crate::verdict::evidence::{FAILOVER, LOAD_COMPLETED};
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
 use crate::hunt::events::observations;
+use crate::hunt::generator::DEFAULT_RUN;
 use crate::hunt::record::Failed;
 use crate::hunt::seen::sights_of;
 use crate::hunt::swarm::with_options;
@@ -146,6 +147,12 @@ impl Search<'_> {
         self.effort
             .add(&trial.strategy, child.duration, results, is_effective);
         self.field.untested.learn(results, trial.workload(), is_effective);
+        if trial.strategy == DEFAULT_RUN {
+            self.field.untested.default_run &= !(is_effective && is_whole);
+            self.needs_default_run = self.field.untested.default_run
+                && results.assessment.findings.is_empty()
+                && !std::mem::replace(&mut self.has_repeated_default_run, true);
+        }
         self.stalls.learn(&fitted, results);
         self.groups
             .iter_mut()

@@ -5,7 +5,6 @@ use splitbrain_reports::assessment::{Assessment, Gap};
 
 use super::Search;
 use crate::hunt::events::Records;
-use crate::hunt::generator::DEFAULT_RUN;
 use crate::hunt::groups::Groups;
 use crate::hunt::omitted::{Omitted, omitted};
 use crate::hunt::record::{Record, Seen, UNFINISHED};
@@ -89,7 +88,6 @@ impl Search<'_> {
                 && !is_omitted(name)
                 && !self.effort.0.contains_key(*name)
         });
-        names.extend((self.needs_default_run && !self.record.only_crash_points).then_some(DEFAULT_RUN));
         names
     }
 
