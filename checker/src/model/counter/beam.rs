@@ -19,7 +19,7 @@ const ATTEMPTS: [(usize, usize); 3] = [(24, 1), (48, 2), (200, 3)];
 /// More of them are tried only if no configuration would be left, up to this many.
 const DEPTH_MAX: usize = 5;
 /// The additions of an outage can take effect together. They are looked up among the commonest amount and this many latest ones.
-const RECENT_AMOUNTS: usize = 4;
+const RECENT_AMOUNTS: usize = 6;
 /// The subsets of this many concurrent additions are tried.
 const SUBSET_ADDS_MAX: usize = 8;
 /// An attempt ends after this many lookups for each op and unit of width.
