@@ -1,13 +1,14 @@
 //! What the reads after the last update of a register show.
 //!
-//! A read *lacks* an acknowledged write if it returns nil or a lower version. Real time does not order the writes, because a
-//! store may resolve conflicts by logical clocks.
+//! A read *lacks* an acknowledged write if it returns nil or a lower version. Without versions, it also does if the node that
+//! acknowledged its value received that write afterwards. Real time does not order the writes of different nodes, because a store
+//! may resolve conflicts by logical clocks.
 
 use std::collections::BTreeMap;
 
 use super::finding::Known;
 use crate::counterexample::{AnomalyClass, Counterexample};
-use crate::history::{Action, History, Key, Op, Outcome, VersionScope};
+use crate::history::{Action, History, Key, NodeName, Op, Outcome, ProcessId, VersionScope};
 use crate::linearizable::UnknownReason;
 
 /// The final reads of a history, compared with its acknowledged writes. Its violations are certain only if the replicas had
@@ -22,8 +23,17 @@ pub struct FinalState<'a> {
 struct Register {
     /// The acknowledged write with the highest version, or else the last one.
     newest: Option<u32>,
+    /// The acknowledged write that began last at each replica.
+    latest: BTreeMap<Replica, u32>,
     /// The successful reads after its last update.
     reads: Vec<u32>,
+}
+
+/// The node of an operation, or its process if no node is recorded.
+type Replica = Result<NodeName, ProcessId>;
+
+fn replica(op: &Op) -> Replica {
+    op.node.ok_or(op.process)
 }
 
 fn registers(history: &History, from_ns: u64) -> BTreeMap<Key, Register> {
@@ -32,15 +42,14 @@ fn registers(history: &History, from_ns: u64) -> BTreeMap<Key, Register> {
         if op.action == Action::Read || op.outcome == Outcome::Fail {
             continue;
         }
-        let (newest, last_ns) = (
-            &mut registers.entry(op.key).or_default().newest,
-            updated_ns.entry(op.key).or_default(),
-        );
+        let Register { newest, latest, .. } = registers.entry(op.key).or_default();
+        let last_ns = updated_ns.entry(op.key).or_default();
         *last_ns = op.invoked_ns.max(*last_ns);
         if op.outcome == Outcome::Ok {
             *last_ns = op.end_ns().max(*last_ns);
             newest.take_if(|other| history.ops[*other as usize].version <= op.version);
             newest.get_or_insert(at);
+            latest.insert(replica(op), at);
         }
     }
     for (at, op) in (0..).zip(&history.ops) {
@@ -99,27 +108,42 @@ pub(super) fn doubt(known: &Known<'_>) -> Option<UnknownReason> {
 }
 
 impl Register {
-    fn is_lacking(&self, known: &Known<'_>, read: u32) -> bool {
-        let (op, has_order) = (
-            |at| known.write_index.op(at),
-            known.versions != VersionScope::None,
-        );
-        let is_older =
-            |write: &Op| has_order && op(read).version.is_some() && op(read).version < write.version;
-        self.newest
-            .is_some_and(|write| op(read).observed == Some(None) || is_older(op(write)))
+    /// An acknowledged write that a read lacks.
+    fn lacked(&self, known: &Known<'_>, read: u32) -> Option<u32> {
+        let op = |at| known.write_index.op(at);
+        let (newest, read) = (self.newest?, op(read));
+        let Some(value) = read.observed? else {
+            return Some(newest);
+        };
+        if known.versions != VersionScope::None
+            && let Some((seen, written)) = read.version.zip(op(newest).version)
+        {
+            return (seen < written).then_some(newest);
+        }
+        let writers = known
+            .write_index
+            .writers(read.key, value)
+            .filter(|it| it.count == 1)?;
+        let writer = Some(op(writers.first)).filter(|it| it.outcome == Outcome::Ok)?;
+        let latest = *self.latest.get(&replica(writer))?;
+        (writer.end_ns() < op(latest).invoked_ns).then_some(latest)
     }
 
     fn loss(&self, known: &Known<'_>) -> Option<Counterexample> {
-        let (write, read) = (self.newest?, *self.reads.last()?);
-        self.reads.iter().all(|it| self.is_lacking(known, *it)).then(|| {
-            let reason = format!(
-                "{} was lost: no final read has it, and {}",
-                describe(known, write),
-                describe_read(known, read)
-            );
-            known.violation(AnomalyClass::LostWrite, read, &[write], reason)
-        })
+        let read = *self.reads.last()?;
+        let write = self.lacked(known, read)?;
+        // Without versions, the reads may lack different writes, so that each write survives somewhere.
+        self.reads
+            .iter()
+            .all(|it| self.lacked(known, *it) == Some(write))
+            .then(|| {
+                let reason = format!(
+                    "{} was lost: no final read has it, and {}",
+                    describe(known, write),
+                    describe_read(known, read)
+                );
+                known.violation(AnomalyClass::LostWrite, read, &[write], reason)
+            })
     }
 
     fn divergence(&self, known: &Known<'_>) -> Option<Counterexample> {
@@ -127,14 +151,17 @@ impl Register {
             return Some(loss);
         }
         let op = |at| known.write_index.op(at);
-        let replica = |op: &Op| (op.read_mode, op.node.ok_or(op.process));
-        let last = BTreeMap::from_iter(self.reads.iter().map(|at| (replica(op(*at)), *at)));
+        let last = BTreeMap::from_iter(
+            self.reads
+                .iter()
+                .map(|at| ((op(*at).read_mode, replica(op(*at))), *at)),
+        );
         let first = *last.values().next()?;
-        let (read, other, why) = match last.values().find(|it| self.is_lacking(known, **it)) {
-            Some(read) => (
-                *read,
-                self.newest?,
-                format!("{} had been acknowledged", describe(known, self.newest?)),
+        let (read, other, why) = match last.values().find_map(|it| Some((*it, self.lacked(known, *it)?))) {
+            Some((read, write)) => (
+                read,
+                write,
+                format!("{} had been acknowledged", describe(known, write)),
             ),
             None => (
                 *last.values().find(|it| op(**it).observed != op(first).observed)?,
@@ -174,9 +201,15 @@ mod tests {
     use crate::history::{NodeName, ProcessId, Value, Version};
     use crate::linearizable::Options;
 
-    /// The values 1 and 2 are written with these versions, and then each node reads a value.
+    /// The values 1, 2 and 3 are written with these versions, the first at another node. Then each node reads a value.
     fn history(reads: &[(u16, Option<i64>)]) -> History {
-        let writes = [1, 2].map(|value| (Action::Write { value: Value(value) }, 0, Some(value)));
+        let writes = [1, 2, 3].map(|value| {
+            (
+                Action::Write { value: Value(value) },
+                u16::from(value == 1),
+                Some(value),
+            )
+        });
         let reads = reads.iter().map(|(node, value)| (Action::Read, *node, *value));
         let op = |(at, (action, node, value)): (u64, (Action, u16, Option<i64>))| Op {
             process: ProcessId(at),
@@ -203,12 +236,13 @@ mod tests {
     fn a_write_is_lost_if_no_node_has_it_and_every_node_must_have_it_eventually() {
         use VersionScope::{None as Unordered, PerKey};
         for (reads, versions, is_lost, has_diverged) in [
-            (&[(0, None), (0, Some(2)), (1, Some(2))][..], PerKey, false, false),
-            (&[(0, Some(2)), (1, None)], PerKey, false, true),
+            (&[(0, None), (0, Some(3)), (1, Some(3))][..], PerKey, false, false),
+            (&[(0, Some(3)), (1, None)], PerKey, false, true),
             (&[(0, None), (1, None)], Unordered, true, true),
             (&[(0, Some(1)), (1, Some(1))], PerKey, true, true),
             (&[(0, Some(1)), (1, Some(1))], Unordered, false, false),
-            (&[(0, Some(1)), (1, Some(2))], Unordered, false, true),
+            (&[(0, Some(2)), (1, Some(2))], Unordered, true, true),
+            (&[(0, Some(1)), (1, Some(3))], Unordered, false, true),
         ] {
             let history = history(reads);
             let state = FinalState::new(&history, versions, 0);

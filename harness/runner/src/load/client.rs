@@ -321,15 +321,11 @@ impl Client {
         if let Some(problem) = malformed {
             self.report_malformed(op, (node, completed_ns), &problem, failure);
         }
+        if let Some((convergence, request)) = load.convergence.get().zip(op.as_register()) {
+            convergence.record(request, node, invoked_ns..completed_ns, &response);
+        }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.action(), read_mode, node, invoked_ns);
-            if let (Some(convergence), Some(request), false) = (
-                load.convergence.get(),
-                op.as_register(),
-                op.effect == Effect::Reads,
-            ) {
-                convergence.acknowledge(request, &response.answer);
-            }
             // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
             // The session itself may have moved to another node since.
             let receiver = self.session.receiver(node);

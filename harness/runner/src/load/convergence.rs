@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use splitbrain_checker::consistency::{Consistency, FinalState};
 use splitbrain_checker::history::{
-    Action, CompletionDetails, History, Key, NodeName, Op, Outcome, ProcessId, ReadModeId, VersionScope,
+    Action, CompletionDetails, History, Key, NodeName, Op, Outcome, ProcessId, ReadModeId, Value,
+    VersionScope,
 };
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +17,7 @@ use super::Client;
 use super::final_reads::Attempt;
 use crate::config::test_file::Test;
 use crate::failure::Result;
+use crate::history::Response;
 use crate::workload::{Request, ops};
 
 /// How many keys are read again in one round.
@@ -27,8 +30,16 @@ pub(crate) struct Convergence {
     versions: VersionScope,
     /// For each read mode, whether every node must return the final value.
     is_eventual: Vec<bool>,
-    /// The write with the highest version of each key.
-    writes: Mutex<BTreeMap<Key, Op>>,
+    keys: Mutex<BTreeMap<Key, Writes>>,
+}
+
+/// What the final value of a key depends on.
+#[derive(Default)]
+struct Writes {
+    /// The acknowledged write with the highest version.
+    newest: Option<Op>,
+    /// The values that may be final without versions. An acknowledged one has its node and its time of completion.
+    candidates: BTreeMap<Value, Option<(usize, u64)>>,
 }
 
 /// How the wait ended.
@@ -71,39 +82,64 @@ impl Convergence {
         Ok((is_needed && test.ops().is_none()).then(|| Self {
             versions,
             is_eventual: claims.iter().map(|it| *it == Consistency::Eventual).collect(),
-            writes: Mutex::default(),
+            keys: Mutex::default(),
         }))
     }
 
-    /// Records an acknowledged update.
-    pub(super) fn acknowledge(&self, request: Request, details: &CompletionDetails) {
-        let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
-        if writes
-            .get(&request.key)
-            .is_none_or(|it| it.version <= details.version)
-        {
-            writes.insert(request.key, op(request, 0, details));
+    /// Records an update that a node received during this period.
+    pub(super) fn record(&self, request: Request, node: usize, period_ns: Range<u64>, response: &Response) {
+        let (Action::Write { value } | Action::Cas { to: value, .. }) = request.action else {
+            return;
+        };
+        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let Writes { newest, candidates } = keys.entry(request.key).or_default();
+        match response.outcome {
+            Outcome::Fail => {}
+            Outcome::Info => drop(candidates.insert(value, None)),
+            Outcome::Ok => {
+                candidates.retain(|_, it| {
+                    it.is_none_or(|(other, end_ns)| other != node || end_ns >= period_ns.start)
+                });
+                candidates.insert(value, Some((node, period_ns.end)));
+                newest.take_if(|it| it.version <= response.answer.version);
+                newest.get_or_insert_with(|| op(request, 0, &response.answer));
+            }
         }
     }
 
     /// The keys for which these reads lack a write, or disagree although they must not.
     fn lagging(&self, attempts: &[Attempt]) -> BTreeSet<Key> {
-        let read = |it: &Attempt| Op {
-            node: Some(NodeName(it.node as u16)),
-            read_mode: Some(ReadModeId(it.read_mode as u8)),
-            ..op(
-                Request {
-                    key: it.key,
-                    action: Action::Read,
-                },
-                1,
-                &it.answer,
-            )
+        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = |it: &Attempt| {
+            let (key, action) = (it.key, Action::Read);
+            let read = op(Request { key, action }, 1, &it.answer);
+            let may_be_final = |value: &Value| {
+                keys.get(&key).is_none_or(|writes| {
+                    let has_versions = writes
+                        .newest
+                        .as_ref()
+                        .and_then(|it| it.version)
+                        .and(read.version)
+                        .is_some();
+                    has_versions && self.versions != VersionScope::None
+                        || writes.candidates.contains_key(value)
+                })
+            };
+            Op {
+                node: Some(NodeName(it.node as u16)),
+                read_mode: Some(ReadModeId(it.read_mode as u8)),
+                // Most writes are not kept, so a value that was overwritten is presented as nil.
+                observed: read.observed.map(|value| value.filter(may_be_final)),
+                ..read
+            }
         };
-        let writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);
         let reads = attempts.iter().filter(|it| it.outcome == Outcome::Ok).map(read);
         let all = History {
-            ops: writes.values().cloned().chain(reads).collect(),
+            ops: keys
+                .values()
+                .filter_map(|it| it.newest.clone())
+                .chain(reads)
+                .collect(),
             ..History::default()
         };
         let eventual = all.filter(|op| {
