@@ -54,6 +54,8 @@ struct Extras {
 /// The test of a run without secrets, also if an earlier release has stored them.
 fn masked_test(directory: &RunDirectory) -> Result<Test> {
     let mut test = Test::read(&directory.test_json())?;
+    // The values of its references are masked too, if this machine has them.
+    drop(test.clone().unmasked());
     test.find_secrets();
     Ok(test.masked())
 }

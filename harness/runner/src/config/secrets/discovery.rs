@@ -15,7 +15,32 @@ use crate::config::{compose, referenced_files};
 const NAMES: &str =
     "name group aliases hostname depends-on image driver protocol when claim path folder file secrets-from";
 
+/// Stock passwords and settings, which logs contain as ordinary words.
+const COMMON_WORDS: &str = "password secret example default postgres postgresql mariadb mongodb rabbitmq minioadmin cassandra \
+    testing required optional enabled disabled string";
+
+/// Whether a value occurs in any text by chance.
+fn is_common(value: &str) -> bool {
+    is_plain(value) && (value.parse::<u64>().is_ok() || COMMON_WORDS.split(' ').any(|word| word == value))
+}
+
 impl Secrets {
+    /// The secrets of a system of the catalog. Its file is public.
+    pub(super) fn of_host() -> Self {
+        let mut secrets = Self::default();
+        secrets.add_inherited();
+        secrets
+    }
+
+    /// Processes outside containers inherit the variables of the host. A plain value there is usually a setting.
+    fn add_inherited(&mut self) {
+        for (name, value) in host_variables() {
+            if !name.starts_with(references::SUPPLIED) && !is_plain(&value) {
+                self.scan(&name, &value, false);
+            }
+        }
+    }
+
     /// The secrets of a system file with these options. A reproduction finds a value by its name, so the sources that
     /// vary between commands come last.
     pub(super) fn of_system(spec: &SystemSpec, options: &[(String, String)]) -> Self {
@@ -45,11 +70,7 @@ impl Secrets {
         for (name, value) in references::supplied() {
             secrets.add(&name, &value);
         }
-        // Processes outside containers inherit these, and compose files interpolate them.
-        let inherited = host_variables().into_iter();
-        for (name, value) in inherited.filter(|(name, _)| !name.starts_with(references::SUPPLIED)) {
-            secrets.scan(&name, &value, false);
-        }
+        secrets.add_inherited();
         for (_, name) in strings
             .iter()
             .filter(|(key, _)| NAMES.split(' ').any(|it| it == key))
@@ -73,7 +94,7 @@ impl Secrets {
         let unescaped = value.replace(BRACE, "{");
         let decoded = percent_decode_str(&unescaped).decode_utf8_lossy();
         for form in [value, &unescaped, &unescaped.replace('{', BRACE), &decoded] {
-            let scope = if is_plain(form) {
+            let scope = if is_common(form) {
                 Scope::Definitions
             } else {
                 Scope::Everywhere

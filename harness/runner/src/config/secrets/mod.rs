@@ -69,9 +69,11 @@ impl Secrets {
         let mut options = Vec::from_iter(test.options.clone());
         let upgrade = test.upgrade_to.as_ref().and_then(|target| target.split_once('='));
         options.extend(upgrade.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        // The files of the catalog are public.
-        let own = test.spec().filter(|spec| spec.path().is_some());
-        let mut secrets = own.map_or_else(Self::default, |spec| Self::of_system(spec, &options));
+        let mut secrets = match test.spec() {
+            Some(spec) if spec.path().is_some() => Self::of_system(spec, &options),
+            Some(_) => Self::of_host(),
+            None => Self::default(),
+        };
         for (option, value) in &options {
             secrets.scan(option, value, false);
         }
@@ -225,7 +227,10 @@ impl Test {
     }
 
     /// A stored test with the values of its references, for commands that do not start a new run.
-    pub(crate) fn unmasked(mut self) -> Result<Self> {
+    ///
+    /// # Errors
+    /// Those of [`Self::secret_values`].
+    pub fn unmasked(mut self) -> Result<Self> {
         let values = self.secret_values("")?;
         self.substitute(&values);
         self.find_secrets();

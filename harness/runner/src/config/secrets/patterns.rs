@@ -73,10 +73,11 @@ fn is_secret(name: &str, value: &str, in_program: bool) -> bool {
     words.first() != Some(&"no")
         && name != "PWD"
         && (ENDINGS.split(' ').any(|ending| joined.ends_with(ending))
+            || joined.ends_with("passwords")
             || words.last().is_some_and(|word| LAST_WORDS.contains(word))
             || is_long && words.iter().any(|word| INNER_WORDS.contains(word))
             // In a program, such a constant is usually a key of the tested store.
-            || name.ends_with("_KEY") && !in_program)
+            || !in_program && (name.ends_with("_KEY") || is_long && words.len() > 1 && words.last() == Some(&"key")))
 }
 
 /// A path names a secret without being one. Base64 may begin with a slash too.
@@ -92,7 +93,11 @@ pub(super) fn definitions(key: &str, text: &str, in_program: bool) -> Vec<Defini
     let start = text.len() - text.trim_start().len();
     let mut found = Vec::from_iter(named(key, text, start..start + text.trim().len(), false));
     found.extend(assignments(text, in_program));
-    found.extend(url_passwords(text).map(|range| ("url_password".to_owned(), range)));
+    found.extend(
+        url_passwords(text)
+            .chain(dsn_passwords(text))
+            .map(|range| ("url_password".to_owned(), range)),
+    );
     found.extend(private_keys(text).map(|range| ("private_key".to_owned(), range)));
     found.retain(|(_, range)| {
         let value = &text[range.clone()];
@@ -202,8 +207,21 @@ fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
         let start = at + separator.len();
         let ends = |c: char| c.is_whitespace() || c == '/' || QUOTES.contains(&c);
         let (login, _) = text[start..].split(ends).next()?.rsplit_once('@')?;
-        let (user, password) = login.split_once(':')?;
-        (!is_expansion(password)).then_some(start + user.len() + 1..start + login.len())
+        // A long user name without a password is a token.
+        let token = (login.len() >= LONG_BYTES_MIN).then_some(login);
+        let password = login.split_once(':').map(|(_, password)| password).or(token)?;
+        (!is_expansion(password)).then_some(start + login.len() - password.len()..start + login.len())
+    })
+}
+
+/// The passwords in data source names of Go's MySQL driver: `USER:PASSWORD@tcp(HOST)/DATABASE`.
+fn dsn_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
+    text.match_indices("@tcp(").filter_map(|(end, _)| {
+        let login = text[..end]
+            .rsplit(|c: char| c.is_whitespace() || QUOTES.contains(&c))
+            .next()?;
+        let (_, password) = login.rsplit("://").next()?.split_once(':')?;
+        (!is_expansion(password)).then_some(end - password.len()..end)
     })
 }
 
@@ -238,13 +256,20 @@ mod tests {
 
     #[test]
     fn a_name_marks_its_value() {
-        for key in "password secret-key api_token accessToken PGPASSWORD MYSQL_PWD STRIPE_KEY --requirepass"
+        for key in "password secret-key api_token accessToken PGPASSWORD MYSQL_PWD STRIPE_KEY --requirepass CLIENT_PASSWORDS"
             .split(' ')
         {
             assert_eq!(found(key, VALUE, false), [VALUE], "{key}");
         }
         for key in "key user shard-key bypass token_ttl PASSWORD_FILE --no-password --auth".split(' ') {
             assert!(found(key, VALUE, false).is_empty(), "{key}");
+        }
+        for (key, text, secret) in [
+            ("admin_key", "0123456789abcdef", "0123456789abcdef"),
+            ("url", "https://0123456789abcdef@n1/x", "0123456789abcdef"),
+            ("dsn", "app:s3cr3t-value@tcp(n1:3306)/db", VALUE),
+        ] {
+            assert_eq!(found(key, text, false), [secret]);
         }
         assert_eq!(found("SECRET_KEY_BASE", "0123456789abcdef", false).len(), 1);
         assert_eq!(found("password", "a{{ '{' }}b-c", false), ["a{{ '{' }}b-c"]);
