@@ -157,10 +157,11 @@ impl Model {
         self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry])
     }
 
-    /// Whether a call of a built-in model is anything but a read.
+    /// Whether a call of a built-in model may store something.
     #[must_use]
     pub fn may_update(self, call: &Call) -> bool {
-        let is_read = |f: &str| ["r", "read", "get", "contains", "poll"].contains(&f);
+        let is_read =
+            |f: &str| ["r", "read", "get", "contains", "poll", "dequeue", "pop", "drain"].contains(&f);
         let reads = |step: &Datum| {
             step.elements()
                 .and_then(|it| it.first()?.as_name())

@@ -2,6 +2,7 @@
 
 use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::Judged;
@@ -16,7 +17,7 @@ pub(super) enum Weakness {
     OnlyCas,
     /// The reads could have shown only a value that nobody wrote.
     NoUpdate,
-    /// The same for a set, whose only other property is that elements stay.
+    /// The same for a set or a queue, whose main property is that elements stay.
     NoElement,
 }
 
@@ -36,7 +37,7 @@ impl Weakness {
                 "no read completed: only cas results could have been wrong, so this verdict is weaker evidence than usual"
             }
             Self::NoUpdate => "no update was acknowledged, so none could have been lost",
-            Self::NoElement => "no element was acknowledged or read, so none could have been lost",
+            Self::NoElement => "no element was acknowledged, so none could have been lost",
         }
     }
 }
@@ -76,20 +77,12 @@ pub(super) fn of_registers(history: &History) -> Option<Weakness> {
 pub(super) struct Evidence {
     has_read: bool,
     has_update: bool,
-    has_element: bool,
 }
 
 impl Evidence {
     pub(super) fn add(&mut self, call: &Call, model: Model) {
-        let is_ok = call.outcome == Outcome::Ok;
-        // A streamed read lacks its result if that is a long list.
-        let has_element = call
-            .answer
-            .as_ref()
-            .is_none_or(|it| it.elements().is_some_and(|it| !it.is_empty()));
         self.has_read |= model.observes(call);
-        self.has_update |= is_ok && model.may_update(call);
-        self.has_element |= is_ok && has_element;
+        self.has_update |= call.outcome == Outcome::Ok && model.may_update(call);
     }
 
     /// Once this is `None`, further calls do not change it.
@@ -98,7 +91,8 @@ impl Evidence {
             None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
             Some(_) if !self.has_read => Some(Weakness::NothingRead),
             Some(_) if self.has_update => None,
-            Some(_) if model.is_set() && !self.has_element => Some(Weakness::NoElement),
+            Some(_) if model.is_set() => Some(Weakness::NoElement),
+            Some(BuiltIn::Queue | BuiltIn::FifoQueue | BuiltIn::Stack) => Some(Weakness::NoElement),
             Some(_) => Some(Weakness::NoUpdate),
         }
     }
