@@ -28,16 +28,23 @@ pub(crate) fn failover(
     let causes = changes
         .iter()
         .filter(|it| it.after_healing(faults) == Some(Duration::ZERO));
-    let has_failover = causes.filter_map(|it| it.cause(faults)).any(|it| is_one_way(&it));
+    let successes = Vec::from_iter(
+        causes
+            .filter_map(|it| it.cause(faults))
+            .filter(is_one_way)
+            .map(|it| it.id),
+    );
     let due_after = DUE_AFTER.max(scale.failover_time.unwrap_or_default());
     let events = test.without_other_groups(events);
-    let mut one_way = faults.iter().filter(is_one_way).filter(|_| !has_failover);
+    let mut one_way = faults
+        .iter()
+        .filter(|it| is_one_way(it) && !successes.contains(&it.id));
     let problem = one_way.find_map(|fault| missed_failover(fault, faults, &events, due_after));
     let advice = || {
         "a leader that no longer hears from a quorum must step down; if that only takes longer, give --failover-time".to_owned()
     };
     let met = "a new leader acknowledged writes during a one-way partition";
-    (has_failover || problem.is_some())
+    (!successes.is_empty() || problem.is_some())
         .then(|| condition("one-way-failover", met, problem.as_slice(), advice))
 }
 
