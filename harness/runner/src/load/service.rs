@@ -233,7 +233,7 @@ impl Entry {
     }
 
     fn require(&mut self, healed_ns: u64) {
-        self.pending_since_ns = Some(self.last_served_ns().unwrap_or(0).max(healed_ns));
+        self.pending_since_ns = Some(self.last_served_ns().unwrap_or(self.requests.1).max(healed_ns));
     }
 
     fn note_success(&mut self, invoked_ns: u64, is_leader: Option<bool>) {

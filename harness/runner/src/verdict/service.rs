@@ -160,6 +160,14 @@ impl Unserved {
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.name.to_owned()), others);
                 finding.evidence.extend(never_served(test, first));
+                finding
+                    .evidence
+                    .extend((first.last_failure.cause == Cause::Timeout).then(|| {
+                        format!(
+                            "if the system is only slow, raise --op-timeout (now {})",
+                            test.op_timeout
+                        )
+                    }));
                 (finding.key, finding.last_served_ns) = (first.key, first.last_served_ns);
                 finding.message = Some(message(test, &first.last_failure.error));
                 if let Some(caveat) = self.overload.as_ref().err().or(self.caveat.as_ref()) {
