@@ -83,13 +83,17 @@ fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
 #[ignore = "needs Python; run make test-systems"]
 fn a_store_that_keeps_nothing_does_not_pass() {
     let system = System::new("keeps-nothing", "", "");
-    for (options, text) in [
-        ("--workload log", "no final poll returned"),
-        ("--consistency legal", "no any read returned"),
-    ] {
-        let results = system.run(&format!("{ONE_NODE} {options}"), 3, &[text]);
-        assert_eq!(unmet(&results), ["writes-read-back"]);
-    }
+    let results = system.run(
+        &format!("{ONE_NODE} --workload log"),
+        3,
+        &["no final poll returned"],
+    );
+    assert_eq!(unmet(&results), ["writes-read-back"]);
+    system.run(
+        &format!("{ONE_NODE} --consistency legal --recovery-time 3s"),
+        1,
+        &["was lost"],
+    );
 }
 
 #[test]

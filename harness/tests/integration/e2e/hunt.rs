@@ -85,7 +85,8 @@ fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one()
         "kill",
     ];
     let (code, text, record) = hunt(store.path(), &args);
-    assert_eq!(code, Some(0), "{text}");
+    // The budget ends before the default run, which a pass requires.
+    assert_eq!(code, Some(3), "{text}");
     let first = record.unwrap();
     assert!(
         first.found.is_none() && first.runs > 0 && first.seen.different > 0,
@@ -94,7 +95,7 @@ fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one()
     assert!(store.path().join("corpus/zab.json").is_file());
     // Another kind of fault is certain to add coverage.
     let (code, text, second) = hunt(store.path(), &[&args[..args.len() - 1], &["partition"]].concat());
-    assert_eq!(code, Some(0), "{text}");
+    assert_eq!(code, Some(3), "{text}");
     assert!(second.unwrap().seen.different > first.seen.different);
 }
 
@@ -113,7 +114,7 @@ fn a_search_without_guidance_keeps_no_memory_and_one_without_time_says_so() {
             "--budget=1s",
         ],
     );
-    assert_eq!((code, record.unwrap().runs), (Some(0), 1), "{text}");
+    assert_eq!((code, record.unwrap().runs), (Some(3), 1), "{text}");
     assert!(
         text.contains("more than --budget") && !store.path().join("corpus").exists(),
         "{text}"

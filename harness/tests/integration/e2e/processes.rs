@@ -67,7 +67,7 @@ fn nodes_have_their_own_files_and_names_and_exempt_ones_are_never_restarted() {
     "#;
     raft(
         &workspace,
-        "options.greeting = 'hello'\nenv.WHO = '{{ node }}'",
+        "expected-exits = ['status 3$']\noptions.greeting = 'hello'\nenv.WHO = '{{ node }}'",
         more,
     );
     let options = "mine.toml --option greeting=hi --schedule faults.toml --time-limit 5s";

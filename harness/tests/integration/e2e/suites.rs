@@ -333,6 +333,7 @@ fn a_process_with_a_restart_policy_must_recover() {
             r#"name = "plain"
             nodes = 1
             forbidden-logs = ["panic"]
+            expected-exits = ["status 2$"]
             setup = [{{ on-node = true, command = ["sh", "-c", "until [ -e started ]; do sleep 0.05; done"] }}]
             [[process]]
             restart = true
@@ -344,7 +345,7 @@ fn a_process_with_a_restart_policy_must_recover() {
             "run system.toml --schedule faults.toml --time-limit 1s",
             code,
         );
-        assert_contains(&output, &["warning: n1: sh exited with status 2"]);
+        assert_contains(&output, &["n1: sh exited with status 2"]);
         assert_eq!(output.contains("did not stay up"), code == 3, "{output}");
     }
 }

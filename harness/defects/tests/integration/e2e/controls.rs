@@ -21,13 +21,15 @@ fn controls(workspace: &Workspace, system: &str) -> (i32, Vec<String>) {
 
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
-fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
-    for (claim, code, rollback) in [("linearizable", 0, "noticed"), ("legal", 5, "missed")] {
+fn a_rollback_is_noticed_under_every_claim() {
+    for claim in ["linearizable", "legal"] {
         let workspace = Workspace::new();
         workspace.write_system(CORRECT, "register", claim);
+        let file = std::fs::read_to_string(workspace.path("system.toml")).unwrap();
+        workspace.write("system.toml", &format!("recovery-time = '15s'\n{file}"));
         assert_eq!(
             controls(&workspace, "system.toml"),
-            (code, vec![rollback.into(), "noticed".into()])
+            (0, vec!["noticed".to_owned(); 2])
         );
     }
 }
@@ -36,8 +38,9 @@ fn a_rollback_is_noticed_only_under_a_claim_that_forbids_it() {
 #[ignore = "slow; run make test-exhaustive"]
 fn an_unnoticed_rollback_is_inconclusive_if_a_group_is_exempt() {
     let workspace = Workspace::new();
-    workspace.write_system(CORRECT, "register", "legal");
+    workspace.write_system(CORRECT, "register", "linearizable");
     let file = std::fs::read_to_string(workspace.path("system.toml")).unwrap();
+    let file = file.replace("{{ data }}", "/dev/shm");
     let process = "process = [{ group = 'db', command = ['sleep', '600'] }, ";
     let group = "\ngroup = [{ name = 'db', count = 1, faults = false }]";
     workspace.write("system.toml", &(file.replace("process = [", process) + group));
