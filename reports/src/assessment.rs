@@ -180,6 +180,7 @@ impl ClosedBy {
             | "availability-tested"
             | "claim-decided"
             | "disk-syncs"
+            | "duplicates-detectable"
             | "final-reads"
             | "interrupted"
             | "load-completed"

@@ -472,7 +472,13 @@ impl Test {
         let workload = self.workload()?;
         Ok(match self.maelstrom() {
             Some(table) => ops::maelstrom::generator(workload, &self.mix, self.seed, table.max_txn_length),
-            None => workload.generator(&self.mix, self.seed),
+            None => {
+                let mut generator = workload.generator(&self.mix, self.seed);
+                if self.read_modes.iter().all(|mode| mode.claim == ops::EVENTUAL) {
+                    generator.expect_eventual();
+                }
+                generator
+            }
         })
     }
 

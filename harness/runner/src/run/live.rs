@@ -126,7 +126,7 @@ pub(super) struct Aftermath {
     pub(super) unserved: Option<Unserved>,
     /// Whether the role of a node lets it refuse all requests.
     pub(super) has_standbys: bool,
-    /// The errors of clients that may hide a wrong result.
+    /// The errors and unknown outcomes of clients that may hide a wrong result.
     pub(super) client_gaps: Vec<Gap>,
     /// The first response that cannot be decoded.
     pub(super) corrupt_response: Option<Finding>,
@@ -212,6 +212,12 @@ fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
         tracing::warn!("{line}");
     }
     after.client_gaps = load.errors.gaps();
+    let advice =
+        "raise --op-timeout, run fewer faults at a time as `splitbrain hunt` does, or use --workload set";
+    let blind_spot = load.generator().blind_spot();
+    after
+        .client_gaps
+        .extend(blind_spot.map(|detail| Gap::new("duplicates-detectable", detail, Some(advice.to_owned()))));
     after.corrupt_response = load.errors.corrupt_response.get().cloned();
     after
         .troubles

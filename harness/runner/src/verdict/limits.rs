@@ -99,7 +99,7 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
 pub(crate) fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
     let is_counter = matches!(test.ops()?.model, Model::BuiltIn(BuiltIn::Counter));
     let detail = format!(
-        "{indeterminate} updates have no outcome, and can hide lost or duplicated ones whose amounts they add up to"
+        "updates without an outcome ({indeterminate}) can hide lost or duplicated ones whose amounts they add up to"
     );
     let advice = "also use the workload set or register, whose updates are unique".to_owned();
     (is_counter && indeterminate > 0).then(|| Limit::of_run("counter-range", detail, Some(advice)))
@@ -309,7 +309,7 @@ mod tests {
             let options = TestOptions::from_command(&line).unwrap();
             of_counter(&configure(options).unwrap(), indeterminate)
         };
-        assert!(limit("counter", 7).unwrap().detail.starts_with("7 updates"));
+        assert!(limit("counter", 7).unwrap().detail.contains("(7)"));
         assert!(limit("counter", 0).or(limit("set", 7)).is_none());
     }
 }

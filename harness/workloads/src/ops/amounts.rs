@@ -4,6 +4,8 @@
 //! increment before a crash differs from the one in progress. They are retired once an increment is indeterminate, so that it
 //! cannot explain a later duplicate. The increments of an outage may take effect together, and a search among many distinct
 //! amounts takes exponential time, so a client whose last request failed adds the least amount.
+//!
+//! If only the final total is checked, no time separates a duplicate from a later increment, so each has its own amount.
 
 use std::collections::BTreeSet;
 
@@ -24,6 +26,8 @@ pub(super) struct Amounts {
     /// The difference between the newest amount and the least.
     offset: i64,
     total: i64,
+    /// Whether each amount is retired after one use.
+    pub(super) is_single_use: bool,
     /// The clients whose last request has not succeeded.
     pending: BTreeSet<Thread>,
 }
@@ -34,6 +38,7 @@ impl Default for Amounts {
             current: [LEAST; IN_USE],
             offset: 1,
             total: 0,
+            is_single_use: false,
             pending: BTreeSet::new(),
         };
         amounts.retire(LEAST);
@@ -55,6 +60,9 @@ impl Amounts {
     pub(super) fn next(&mut self, follows_failure: bool) -> Option<i64> {
         let amount = if follows_failure { LEAST } else { self.current[0] };
         self.current.rotate_left(usize::from(!follows_failure));
+        if self.is_single_use && !follows_failure {
+            *self.current.last_mut()? = self.fresh();
+        }
         self.total = self.total.saturating_add(amount);
         (self.total <= TOTAL_MAX).then_some(amount)
     }
@@ -62,11 +70,13 @@ impl Amounts {
     /// Notes an indeterminate increment.
     pub(super) fn retire(&mut self, amount: i64) {
         if self.current.contains(&amount) {
-            self.current.fill_with(|| {
-                self.offset = self.offset * GENERATOR % COUNT;
-                LEAST + self.offset
-            });
+            self.current = [(); IN_USE].map(|()| self.fresh());
         }
+    }
+
+    fn fresh(&mut self) -> i64 {
+        self.offset = self.offset * GENERATOR % COUNT;
+        LEAST + self.offset
     }
 }
 

@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 use splitbrain_checker::model::BuiltIn;
 
 use super::amounts::Amounts;
+use super::duplicates::Increments;
 use super::lag::Lag;
 use super::set::{by_name, reads};
 use super::{Effect, Mark, Op, OpGenerator, Ops, expect, field, no_greeting, of, request};
@@ -40,6 +41,9 @@ pub(super) struct Counter {
     deltas: &'static [i64],
     /// Replaces the deltas while it has amounts.
     amounts: Option<Amounts>,
+    /// The increments, if only the final total is checked.
+    increments: Option<Increments>,
+    last_read: Option<i64>,
     /// The sum of the acknowledged deltas, and those of the negative and of the positive indeterminate ones.
     acknowledged: i64,
     indeterminate: [i64; 2],
@@ -55,6 +59,8 @@ impl Counter {
             mix: mix.clone(),
             deltas,
             amounts: None,
+            increments: None,
+            last_read: None,
             acknowledged: 0,
             indeterminate: [0; 2],
             expected: i64::MIN..=i64::MAX,
@@ -65,6 +71,10 @@ impl Counter {
     fn only_grows(&self) -> bool {
         self.deltas.iter().all(|delta| *delta >= 0)
     }
+}
+
+fn amount(op: &Op) -> usize {
+    op.value.as_u64().unwrap_or_default() as usize
 }
 
 fn read(mark: Option<Mark>) -> Op {
@@ -106,11 +116,15 @@ impl OpGenerator for Counter {
                     thread,
                     value.as_i64().is_some_and(|it| !self.expected.contains(&it)),
                 );
+                self.last_read = value.as_i64();
                 Ok(value.clone())
             }
             _ => {
                 expect(response, "add_ok")?;
                 self.acknowledged += op.value.as_i64().unwrap_or_default();
+                if let Some(increments) = &mut self.increments {
+                    *increments.acknowledged.entry(amount(op)).or_default() += 1;
+                }
                 Ok(op.value.clone())
             }
         }
@@ -127,6 +141,21 @@ impl OpGenerator for Counter {
         let delta = op.value.as_i64().unwrap_or_default();
         self.indeterminate[usize::from(delta > 0)] += delta;
         self.amounts.iter_mut().for_each(|it| it.retire(delta));
+        if let Some(increments) = self.increments.as_mut().filter(|_| delta > 0) {
+            *increments.indeterminate.entry(amount(op)).or_default() += 1;
+        }
+    }
+
+    fn expect_eventual(&mut self) {
+        if let Some(amounts) = &mut self.amounts {
+            (amounts.is_single_use, self.increments) = (true, Some(Increments::default()));
+        }
+    }
+
+    fn blind_spot(&self) -> Option<String> {
+        self.increments
+            .as_ref()?
+            .blind_spot(self.last_read?.try_into().ok()?)
     }
 
     fn lagging_reads(&self) -> u64 {

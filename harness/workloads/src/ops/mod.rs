@@ -8,6 +8,7 @@ mod amounts;
 mod bank;
 mod consumer_log;
 mod counter;
+mod duplicates;
 mod ids;
 mod lag;
 mod lease_expiry;
@@ -272,6 +273,14 @@ pub trait OpGenerator: Send {
     /// how long a run waits.
     fn lagging_reads(&self) -> u64 {
         0
+    }
+
+    /// Tells the generator, before its first operation, that only eventual consistency will be checked.
+    fn expect_eventual(&mut self) {}
+
+    /// After the final reads: why they could not have shown a defect that the workload is meant to find.
+    fn blind_spot(&self) -> Option<String> {
+        None
     }
 
     /// Adapts a recorded operation for a minimized replay. Parts that depend on earlier responses are derived from the
