@@ -32,10 +32,10 @@ impl Secrets {
         secrets
     }
 
-    /// Processes outside containers inherit the variables of the host. A plain value there is usually a setting.
+    /// Processes outside containers inherit the variables of the host.
     fn add_inherited(&mut self) {
         for (name, value) in host_variables() {
-            if !name.starts_with(references::SUPPLIED) && !is_plain(&value) {
+            if !name.starts_with(references::SUPPLIED) {
                 self.scan(&name, &value, false);
             }
         }

@@ -77,7 +77,7 @@ fn is_secret(name: &str, value: &str, in_program: bool) -> bool {
             || words.last().is_some_and(|word| LAST_WORDS.contains(word))
             || is_long && words.iter().any(|word| INNER_WORDS.contains(word))
             // In a program, such a constant is usually a key of the tested store.
-            || !in_program && (name.ends_with("_KEY") || is_long && words.len() > 1 && words.last() == Some(&"key")))
+            || !in_program && (name.ends_with("_KEY") || name.ends_with("_AUTH") || is_long && words.len() > 1 && words.last() == Some(&"key")))
 }
 
 /// A path names a secret without being one. Base64 may begin with a slash too.
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn a_name_marks_its_value() {
-        for key in "password secret-key api_token accessToken PGPASSWORD MYSQL_PWD STRIPE_KEY --requirepass CLIENT_PASSWORDS"
+        for key in "password secret-key api_token accessToken PGPASSWORD MYSQL_PWD STRIPE_KEY --requirepass CLIENT_PASSWORDS NEO4J_AUTH"
             .split(' ')
         {
             assert_eq!(found(key, VALUE, false), [VALUE], "{key}");
