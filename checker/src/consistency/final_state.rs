@@ -156,7 +156,16 @@ impl Register {
                 .iter()
                 .map(|at| ((op(*at).read_mode, replica(op(*at))), *at)),
         );
-        let first = *last.values().next()?;
+        // The counterexample blames a read of an older value.
+        let written_at = |at: &&u32| {
+            Some(
+                known
+                    .write_index
+                    .writers(op(**at).key, op(**at).observed??)?
+                    .first,
+            )
+        };
+        let newest = *last.values().max_by_key(written_at)?;
         let (read, other, why) = match last.values().find_map(|it| Some((*it, self.lacked(known, *it)?))) {
             Some((read, write)) => (
                 read,
@@ -164,9 +173,11 @@ impl Register {
                 format!("{} had been acknowledged", describe(known, write)),
             ),
             None => (
-                *last.values().find(|it| op(**it).observed != op(first).observed)?,
-                first,
-                describe_read(known, first),
+                *last
+                    .values()
+                    .find(|it| op(**it).observed != op(newest).observed)?,
+                newest,
+                describe_read(known, newest),
             ),
         };
         let reason = format!("{}, but {why}", describe_read(known, read));

@@ -117,9 +117,12 @@ fn settings(trial: &Trial) -> impl Iterator<Item = &str> {
         .map(|(_, text)| text.as_str())
 }
 
-/// The size and the varied options of a run's cluster, as a clause. A finding may depend on them.
+/// The workload, the size and the varied options of a run, as a clause. A finding may depend on them.
 pub(super) fn cluster(trial: &Trial) -> String {
-    let nodes = crate::output::plural(trial.nodes.into(), "node");
+    let mut nodes = crate::output::plural(trial.nodes.into(), "node");
+    if let Some(workload) = trial.workload().filter(|it| *it != "register") {
+        nodes = format!("the workload {workload} on {nodes}");
+    }
     match settings(trial).collect::<Vec<_>>().join(",") {
         options if options.is_empty() => format!("the run had {nodes}"),
         options => format!("the run had {nodes} and --option {options}"),

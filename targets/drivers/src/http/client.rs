@@ -172,6 +172,13 @@ impl DeclaredClient {
         match matches_ok {
             None if received.response.is_complete() && !received.looks_like_error() => Ok(Some(received)),
             Some(true) => Ok(Some(received)),
+            _ if received.response.is_success() && !received.response.is_complete() => Err((
+                ErrorCode::CRASH,
+                format!(
+                    "{} (202 does not promise an effect; add it to `ok` of `{key}` only if this server guarantees one)",
+                    received.response.describe()
+                ),
+            )),
             _ if received.response.is_success() => Err((
                 ErrorCode::CRASH,
                 format!(
