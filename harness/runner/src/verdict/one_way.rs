@@ -41,7 +41,7 @@ pub(crate) fn failover(
         .filter(|it| is_one_way(it) && !successes.contains(&it.id));
     let problem = one_way.find_map(|fault| missed_failover(fault, faults, &events, due_after));
     let advice = || {
-        "a leader that no longer hears from a quorum must step down; if that only takes longer, give --failover-time".to_owned()
+        "a leader that no longer hears from a quorum must step down, and the other voters must elect one; if that only takes longer, give --failover-time".to_owned()
     };
     let met = "a new leader acknowledged writes during a one-way partition";
     (!successes.is_empty() || problem.is_some())
