@@ -39,7 +39,7 @@ repeats = {repeats}
 time-limit = '2s'
 run = {{ rate = 200, keys = 2, mix = 'read=1,write=1,cas=0' }}
 """
-HUNT = "[[hunt]]\nsystems = ['raft']\nnemesis = ['pause']\nworkloads = ['register']\nnodes = 3\nbudget = '15s'\n"
+HUNT = "[[hunt]]\nsystems = ['raft']\nnemesis = ['pause']\nworkloads = ['register']\nnodes = 3\nbudget = '45s'\n"
 
 
 def sh(script: str, directory: Path = REPOSITORY) -> str:
