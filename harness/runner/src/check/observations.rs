@@ -77,12 +77,19 @@ pub(super) fn of_registers(history: &History) -> Option<Weakness> {
 pub(super) struct Evidence {
     has_read: bool,
     has_update: bool,
+    /// Whether a read returned an element, which shows that an indeterminate update succeeded.
+    has_element: bool,
 }
 
 impl Evidence {
     pub(super) fn add(&mut self, call: &Call, model: Model) {
         self.has_read |= model.observes(call);
-        self.has_update |= call.outcome == Outcome::Ok && model.may_update(call);
+        if call.outcome == Outcome::Ok {
+            self.has_update |= model.may_update(call);
+            // A streamed read lacks its result if that is a long list.
+            let result = call.answer.as_ref();
+            self.has_element |= result.is_none_or(|it| it.elements().is_some_and(|it| !it.is_empty()));
+        }
     }
 
     /// Once this is `None`, further calls do not change it.
@@ -91,7 +98,7 @@ impl Evidence {
             None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
             Some(_) if !self.has_read => Some(Weakness::NothingRead),
             Some(_) if self.has_update => None,
-            Some(_) if model.is_set() => Some(Weakness::NoElement),
+            Some(_) if model.is_set() && !self.has_element => Some(Weakness::NoElement),
             Some(BuiltIn::Queue | BuiltIn::FifoQueue | BuiltIn::Stack) => Some(Weakness::NoElement),
             Some(_) => Some(Weakness::NoUpdate),
         }
