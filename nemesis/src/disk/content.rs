@@ -8,14 +8,14 @@ const PAGE: usize = 4096;
 
 /// The bytes of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Content {
+pub(crate) struct Content {
     len: usize,
     /// The pages that were written, by offset. Bytes beyond `len` are zero.
     pages: BTreeMap<usize, Box<[u8; PAGE]>>,
 }
 
 impl Content {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
@@ -28,7 +28,7 @@ impl Content {
     }
 
     /// Reads up to `size` bytes at offset `at`.
-    pub(super) fn read(&self, at: usize, size: usize) -> Vec<u8> {
+    pub(crate) fn read(&self, at: usize, size: usize) -> Vec<u8> {
         let (start, end) = (at.min(self.len), at.saturating_add(size).min(self.len));
         let mut bytes = vec![0; end - start];
         for (begins, page) in self.pages.range(start - start % PAGE..end) {

@@ -1,7 +1,10 @@
 //! Which exits of a node a disk fault explains.
 
-use super::Disk;
-use crate::process::{Cause, LogMark, UnexpectedExit};
+use std::path::PathBuf;
+
+use super::content::Content;
+use super::{DATA, Disk, ROOT};
+use crate::process::{Cause, LogMark, UnexpectedExit, matches_log};
 
 /// Extends the excuse of a healed fault until it is dropped.
 pub(crate) struct GracePeriod(Disk);
@@ -41,11 +44,28 @@ impl Disk {
         (state.corrupted.then_some(Cause::Corruption)).or(has_rejected.then_some(Cause::DiskError))
     }
 
+    /// Calls `visit` with the path and the content of each file that one of these patterns names.
+    pub(crate) fn visit_logs(&self, patterns: &[PathBuf], mut visit: impl FnMut(PathBuf, &Content)) {
+        if patterns.is_empty() {
+            return;
+        }
+        let (directory, state) = (self.data(), self.state());
+        let data = state.image.find(ROOT, DATA.as_ref());
+        for (ino, path) in data.into_iter().flat_map(|data| state.image.files_below(data)) {
+            let path = directory.join(path);
+            if let Ok(file) = state.image.file(ino)
+                && patterns.iter().any(|pattern| matches_log(pattern, &path))
+            {
+                visit(path, &file.now);
+            }
+        }
+    }
+
     /// Whether the message of an exit names that condition.
     pub(crate) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
         self.exit_cause().is_some_and(|cause| {
             let mark = self.state().logs.clone();
-            let recent = mark.map_or_else(|| exit.last_lines.clone(), |mark| mark.lines());
+            let recent = mark.map_or_else(|| exit.last_lines.clone(), |mark| mark.lines(Some(self)));
             cause.is_named_by(&exit.message(&recent))
         })
     }

@@ -460,3 +460,19 @@ proptest! {
         prop_assert_eq!(named(&disk), BTreeSet::from(files));
     }
 }
+
+#[test]
+fn a_log_on_the_disk_is_read_from_its_mark() {
+    let mut image = image();
+    let data = make_directory(&mut image, ROOT, DATA);
+    let log = file(&mut image, data, "error.log");
+    image.write(log, 0, b"started\n").unwrap();
+    let disk = Disk {
+        state: Arc::new(Mutex::new(State::new(image))),
+        root: "/unmounted".into(),
+        model: Model::Strict,
+    };
+    let mark = crate::process::LogMark::new(vec![disk.data().join("*.log")], Some(&disk));
+    disk.state().image.write(log, 8, b"bad checksum\n").unwrap();
+    assert_eq!(mark.lines(Some(&disk)), ["bad checksum"]);
+}

@@ -57,7 +57,7 @@ impl NoMemory {
     fn has_logged_failure(&self, node: Node) -> bool {
         let marks = self.logs.iter().filter(|(of, _)| *of == node);
         marks
-            .flat_map(|(_, mark)| mark.lines())
+            .flat_map(|(_, mark)| mark.lines(None))
             .any(|line| Cause::Memory.is_named_in(&line))
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::log_tail::all_lines;
+use super::log_tail::{OUTPUT_BYTES, all_lines, select_tail};
 use crate::disk::Disk;
 use crate::events::matches_path;
 
@@ -12,27 +12,53 @@ use crate::events::matches_path;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogMark {
     patterns: Vec<PathBuf>,
+    /// Those on the FUSE disk, which are read from its image, because a fault can block a request.
+    on_disk: Vec<PathBuf>,
     lengths: BTreeMap<PathBuf, u64>,
 }
 
 impl LogMark {
-    /// The current end of these files, whose names may contain `*`. Those on the FUSE disk are omitted, because a fault can block a read.
-    pub(crate) fn new(mut patterns: Vec<PathBuf>, disk: Option<&Disk>) -> Self {
-        patterns.retain(|path| disk.is_none_or(|disk| !path.starts_with(disk.data())));
+    /// The current end of these files, whose names may contain `*`.
+    pub(crate) fn new(patterns: Vec<PathBuf>, disk: Option<&Disk>) -> Self {
+        let is_on_disk = |path: &PathBuf| disk.is_some_and(|disk| path.starts_with(disk.data()));
+        let (on_disk, patterns): (Vec<_>, Vec<_>) = patterns.into_iter().partition(is_on_disk);
         let files = patterns.iter().flat_map(|pattern| expand(pattern));
-        let lengths = files.map(|file| (file.clone(), length(&file))).collect();
-        Self { patterns, lengths }
+        let mut lengths = BTreeMap::from_iter(files.map(|file| (file.clone(), length(&file))));
+        if let Some(disk) = disk {
+            disk.visit_logs(&on_disk, |file, content| {
+                _ = lengths.insert(file, content.len() as u64)
+            });
+        }
+        Self {
+            patterns,
+            on_disk,
+            lengths,
+        }
     }
 
     /// The lines that were added to each file since then.
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let added = |file: PathBuf| {
-            // A file that has shrunk was rotated or truncated.
-            let before = self.lengths.get(&file).filter(|before| **before <= length(&file));
-            all_lines(&file, before.copied().unwrap_or(0))
-        };
+    pub(crate) fn lines(&self, disk: Option<&Disk>) -> Vec<String> {
         let files = self.patterns.iter().flat_map(|pattern| expand(pattern));
-        files.flat_map(added).collect()
+        let mut lines =
+            Vec::from_iter(files.flat_map(|file| all_lines(&file, self.start(&file, length(&file)))));
+        if let Some(disk) = disk {
+            disk.visit_logs(&self.on_disk, |file, content| {
+                let end = content.len() as u64;
+                let start = self.start(&file, end).max(end.saturating_sub(OUTPUT_BYTES));
+                let bytes = content.read(start as usize, (end - start) as usize);
+                lines.extend(select_tail(String::from_utf8_lossy(&bytes).lines(), usize::MAX));
+            });
+        }
+        lines
+    }
+
+    /// Where the new lines of a file begin. One that has shrunk was rotated or truncated.
+    fn start(&self, file: &Path, length: u64) -> u64 {
+        self.lengths
+            .get(file)
+            .copied()
+            .filter(|before| *before <= length)
+            .unwrap_or(0)
     }
 }
 
@@ -69,9 +95,9 @@ mod tests {
         let path = |name: &str| directory.path().join(name);
         fs::write(path("stderr"), "started\n").unwrap();
         let mark = LogMark::new(vec![path("stderr"), path("*.log")], None);
-        assert!(mark.lines().is_empty());
+        assert!(mark.lines(None).is_empty());
         fs::write(path("stderr"), "started\nfailed\n").unwrap();
         fs::write(path("1.log"), "stopping\n").unwrap();
-        assert_eq!(mark.lines(), ["failed", "stopping"]);
+        assert_eq!(mark.lines(None), ["failed", "stopping"]);
     }
 }

@@ -12,7 +12,7 @@ use super::message::is_fatal;
 const TAIL_BYTES: u64 = 64 * 1024;
 
 /// The read limit for the output since a fault, and for a dump of all goroutines, which follows its reason.
-const OUTPUT_BYTES: u64 = 16 << 20;
+pub(super) const OUTPUT_BYTES: u64 = 16 << 20;
 
 /// Whether a line is a frame of a Rust or Java backtrace. The frames can exceed the line limit, and would displace the
 /// cause that precedes them.

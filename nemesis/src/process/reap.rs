@@ -135,7 +135,7 @@ impl NodeProcess {
             && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
         let since_denial = match was_denied {
-            true => self.logs_at_denial.lines(),
+            true => self.logs_at_denial.lines(self.disk.as_ref()),
             false => Vec::new(),
         };
         let had_no_memory =
