@@ -82,7 +82,7 @@ impl Partition {
     pub(super) fn choose(&mut self, arena: Arena<'_>) {
         let (network, nodes) = (arena.network, &arena.network.ends()[..]);
         let seeks_leader = self.scheduled.nodes.is_empty()
-            && self.scheduled.variant == FaultVariant::Partition(PartitionShape::IsolatedLeader);
+            && matches!(self.scheduled.variant, FaultVariant::Partition(shape) if shape.seeks_leader());
         let primaries = match seeks_leader {
             true => find_leaders(arena, nodes, leader_timeout(&self.scheduled)),
             false => Vec::new(),

@@ -14,7 +14,7 @@ const STREAM: u64 = 1 << 16;
 pub(super) fn spares_clients(variant: FaultVariant, has_leader: bool) -> bool {
     match variant {
         FaultVariant::Partition(PartitionShape::IsolatedLeader) => has_leader,
-        FaultVariant::Partition(PartitionShape::Bridge | PartitionShape::OneWay) => true,
+        FaultVariant::Partition(shape) => shape == PartitionShape::Bridge || shape.is_one_way(),
         _ => false,
     }
 }

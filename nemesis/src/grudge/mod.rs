@@ -150,10 +150,12 @@ pub enum PartitionShape {
     Bridge,
     /// Drops the packets from one random half to the other, but not in the opposite direction.
     OneWay,
+    /// The leader can send, but not receive.
+    OneWayLeader,
 }
 
 impl PartitionShape {
-    /// Every shape.
+    /// The shapes that generators choose from.
     pub const ALL: [Self; 6] = [
         Self::One,
         Self::Halves,
@@ -178,12 +180,23 @@ impl PartitionShape {
         }
     }
 
+    /// Whether it blocks only one direction of its links.
+    #[must_use]
+    pub fn is_one_way(self) -> bool {
+        matches!(self, Self::OneWay | Self::OneWayLeader)
+    }
+
+    /// Whether it separates the current leader, unless a schedule names its nodes.
+    pub(crate) fn seeks_leader(self) -> bool {
+        matches!(self, Self::IsolatedLeader | Self::OneWayLeader)
+    }
+
     /// Whether a schedule can name the nodes to separate.
     #[must_use]
     pub fn takes_names(self) -> bool {
         matches!(
             self,
-            Self::One | Self::Halves | Self::IsolatedLeader | Self::OneWay
+            Self::One | Self::Halves | Self::IsolatedLeader | Self::OneWay | Self::OneWayLeader
         )
     }
 
@@ -198,7 +211,7 @@ impl PartitionShape {
                 let rest = nodes.iter().copied().filter(|node| !named.contains(node));
                 Grudge::between(&[named.to_vec(), rest.collect()])
             }
-            Self::OneWay => {
+            Self::OneWay | Self::OneWayLeader => {
                 let rest: Vec<Node> = nodes
                     .iter()
                     .copied()
@@ -225,7 +238,7 @@ impl PartitionShape {
                 let (a, b) = halves(&shuffled);
                 Grudge::between(&[a, b])
             }
-            Self::IsolatedLeader => {
+            Self::IsolatedLeader | Self::OneWayLeader => {
                 let leading: Vec<Node> = nodes
                     .iter()
                     .copied()
@@ -236,7 +249,7 @@ impl PartitionShape {
                 } else {
                     &leading
                 };
-                Grudge::isolating(alone, &shuffled)
+                self.grudge_against(alone, &shuffled)
             }
             Self::MajoritiesRing => majorities_ring(&shuffled),
             Self::Bridge => {

@@ -85,6 +85,7 @@ impl FaultVariant {
             Some(AddedVariant::MinorityCorruption(_)) => count >= NODES_MIN,
             // `check_scope` knows the size of a scope.
             Some(AddedVariant::LeaderStalls | AddedVariant::Wipe(_) | AddedVariant::Scoped { .. }) => true,
+            None if let Self::Partition(shape) = self => shape.exists(count),
             None => self.kind().variants(count).contains(&self),
         }
     }

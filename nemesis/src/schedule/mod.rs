@@ -136,7 +136,7 @@ impl ScheduledFault {
     /// Whether it has no scope, and blocks one direction of the links of its nodes.
     #[must_use]
     pub fn is_one_way(&self) -> bool {
-        self.variant == FaultVariant::Partition(crate::grudge::PartitionShape::OneWay)
+        matches!(self.variant, FaultVariant::Partition(shape) if shape.is_one_way())
     }
 
     /// Its latest start. If it waits for a moment, that is after half of its duration.

@@ -49,6 +49,7 @@ const STOP_LEADER: [FaultKind; 4] = [
     FaultKind::Terminate,
 ];
 
+const ONE_WAY_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::OneWayLeader);
 const ISOLATE_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
 const ISOLATE_ONE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
 
@@ -194,9 +195,18 @@ impl Builder {
         }
         if self.has_all_variants(FaultKind::Partition) {
             // A node that receives nothing still delivers its requests, and loses their responses.
-            for node in &turns {
-                self.episode(Step(LOSE_RESPONSES, *node, NO_RESPONSE_MS), None);
+            let mut steps = Vec::from_iter(
+                turns
+                    .iter()
+                    .map(|node| Step(LOSE_RESPONSES, *node, NO_RESPONSE_MS)),
+            );
+            // Such a follower can force an election, so turns alone may never reach the leader.
+            if let (Some(first), true, None) =
+                (steps.first_mut(), self.part.sequence.has_leader, self.part.scope)
+            {
+                *first = Step(ONE_WAY_LEADER, None, NO_RESPONSE_MS);
             }
+            steps.into_iter().for_each(|step| self.episode(step, None));
             if matches!(self.part.scope, Some(Scope::Links(..) | Scope::Clients(_))) {
                 self.episode(Step(CUT_OFF, None, TAKEOVER_MS), None);
             }

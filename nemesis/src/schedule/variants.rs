@@ -250,7 +250,7 @@ impl FaultVariant {
     pub fn chooses_when_it_strikes(self) -> bool {
         match self.base() {
             Self::Partition(_) if matches!(self.scope(), Some(Scope::Clients(_))) => true,
-            Self::Partition(shape) => shape == PartitionShape::IsolatedLeader,
+            Self::Partition(shape) => shape.seeks_leader(),
             Self::Loss(variant) => variant == LossVariant::Leader30Percent,
             Self::Cut(_) => false,
             Self::Delay(_) | Self::Reorder(_) | Self::Duplicate(_) | Self::Corrupt(_) | Self::Slow(_) => {
@@ -327,14 +327,17 @@ impl FaultVariant {
             .filter(|variant| variant.node_set() == Some(NodeSet::One));
         let named: Vec<Self> = of_one.map(|variant| variant.with_set(NodeSet::Named)).collect();
         variants.extend(named);
-        variants.extend(Self::wipes().into_iter().filter(|it| it.kind() == kind));
+        let others = Self::wipes()
+            .into_iter()
+            .chain([Self::Partition(PartitionShape::OneWayLeader)]);
+        variants.extend(others.filter(|it| it.kind() == kind));
         variants
     }
 
     /// Whether, in a generated schedule, other faults avoid the nodes that it isolates. This applies to shapes that
     /// leave the other nodes connected.
     pub(super) fn leaves_alone(self) -> bool {
-        matches!(self.base(), Self::Partition(shape) if shape.takes_names() && shape != PartitionShape::OneWay)
+        matches!(self.base(), Self::Partition(shape) if shape.takes_names() && !shape.is_one_way())
     }
 
     /// Whether it is injected only on explicit request, because a correct system need not tolerate it.

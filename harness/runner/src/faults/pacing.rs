@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Hold, Step};
-use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::grudge::PartitionShape;
+use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
 use splitbrain_systems::System;
 
 use super::failovers::Succession;
@@ -74,8 +75,6 @@ pub(super) struct Pacer {
     takeover: Option<Duration>,
     /// The consecutive faults that were healed without a takeover.
     timeouts: u32,
-    /// Whether a one-way partition has been held at the leader.
-    has_held_one_way: bool,
     /// How long the next fault waits in any case.
     settle: Duration,
     /// The last fault whose wait has ended.
@@ -110,7 +109,6 @@ impl Pacer {
             start_up,
             takeover: scale.failover_time,
             timeouts: 0,
-            has_held_one_way: false,
             settle: Duration::ZERO,
             released: None,
             scheduled_end_ms: 0,
@@ -196,20 +194,15 @@ impl Pacer {
         }
     }
 
-    /// Whether a one-way partition must stay active. The first that hits the leader lasts until the promised failover.
-    fn awaits_one_way_failover(&mut self, held: Held<'_>, cluster: &impl Observer) -> bool {
-        let is_due =
-            self.scale.failover == Failover::Expected && held.event.is_one_way() && held.nodes.len() == 1;
-        if !is_due || self.has_held_one_way {
-            return false;
-        }
+    /// Whether a fault must stay active because it is a one-way partition of the leader, and the promised failover is pending.
+    fn awaits_one_way_failover(&self, held: Held<'_>, cluster: &impl Observer) -> bool {
         let age = Duration::from_nanos(cluster.now_ns() - held.start_ns);
         let longest = self.takeover.max(self.scale.failover_time);
-        let succession = cluster.succession(held);
-        let waits = succession == Succession::Pending
-            && age < longest.map_or(FIRST_WAIT, |time| LONG_FAULT.max(3 * time));
-        self.has_held_one_way = !waits && succession != Succession::Missed;
-        waits
+        self.scale.failover == Failover::Expected
+            && self.timeouts < ATTEMPTS
+            && held.event.variant == FaultVariant::Partition(PartitionShape::OneWayLeader)
+            && cluster.succession(held) == Succession::Pending
+            && age < longest.map_or(FIRST_WAIT, |time| LONG_FAULT.max(3 * time))
     }
 
     fn measure(&mut self, took: Duration) {

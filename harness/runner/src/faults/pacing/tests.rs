@@ -24,7 +24,7 @@ impl Observer for Mock {
 
     fn succession(&self, held: Held<'_>) -> Succession {
         match self.failover_ms.map(|ms| held.start_ns + ms * MS) {
-            _ if !held.event.removes_leader() => Succession::Missed,
+            _ if !held.event.removes_leader() && !is_one_way_leader(held.event) => Succession::Missed,
             Some(at_ns) if at_ns <= self.now_ns() => Succession::Complete(at_ns),
             _ => Succession::Pending,
         }
@@ -48,6 +48,10 @@ impl Observer for Mock {
             false => Serving::Refused,
         }
     }
+}
+
+fn is_one_way_leader(fault: &ScheduledFault) -> bool {
+    fault.variant == FaultVariant::Partition(PartitionShape::OneWayLeader)
 }
 
 /// Conducts the default schedule of etcd with these options. Returns the test before and after, and the notes.
@@ -131,9 +135,11 @@ fn faults_outlast_a_slow_failover_also_at_a_follower() {
     for (planned, adapted) in pairs {
         match planned.awaits_takeover() {
             true => assert!(adapted.duration() >= Duration::from_secs(16), "{adapted:?}"),
+            false if is_one_way_leader(planned) => assert_eq!(adapted.duration().as_secs(), 15),
             false => assert_eq!(adapted.duration(), planned.duration()),
         }
     }
+    assert!(planned.schedule.events.iter().any(is_one_way_leader));
     let at_follower = |fault: &ScheduledFault| fault.awaits_takeover() && !fault.removes_leader();
     assert!(planned.schedule.events.iter().any(at_follower));
     assert_eq!(adapted.measured_failover_time, Some(Span::seconds(15)));
