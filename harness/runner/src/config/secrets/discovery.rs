@@ -19,9 +19,13 @@ const NAMES: &str =
 const COMMON_WORDS: &str = "password secret example default postgres postgresql mariadb mongodb rabbitmq minioadmin cassandra \
     testing required optional enabled disabled string";
 
+pub(super) fn is_stock(value: &str) -> bool {
+    COMMON_WORDS.split(' ').any(|word| word == value)
+}
+
 /// Whether a value occurs in any text by chance.
 fn is_common(value: &str) -> bool {
-    is_plain(value) && (value.parse::<u64>().is_ok() || COMMON_WORDS.split(' ').any(|word| word == value))
+    value.len() < BYTES_MIN || is_stock(value) || is_plain(value) && value.parse::<u64>().is_ok()
 }
 
 impl Secrets {
@@ -106,7 +110,7 @@ impl Secrets {
     fn insert(&mut self, key: &str, value: &str, scope: Scope) {
         match self.0.iter_mut().find(|it| it.value == value) {
             Some(known) if scope == Scope::Everywhere => known.scope = scope,
-            None if value.len() >= BYTES_MIN && references::names(value).is_empty() => {
+            None if !value.is_empty() && references::names(value).is_empty() => {
                 let name = references::free_name(key, |name| self.0.iter().any(|it| it.name == name));
                 self.0.push(Secret::new(name, value, scope));
             }
@@ -127,6 +131,9 @@ impl Secrets {
         }
         for (name, value) in &project.file_variables {
             self.scan(name, value, false);
+            if value.len() < BYTES_MIN {
+                continue;
+            }
             let template = value.replace('{', BRACE);
             self.insert(name, &template, Scope::Definitions);
             if let Some(secret) = self.0.iter_mut().find(|it| it.value == template) {

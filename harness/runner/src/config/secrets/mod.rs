@@ -78,7 +78,8 @@ impl Secrets {
             secrets.scan(option, value, false);
         }
         for (option, value) in options {
-            let is_secret = secrets.searched().any(|it| value.contains(&it.value));
+            let is_defined = !definitions(&option, &value, false).is_empty() && !discovery::is_stock(&value);
+            let is_secret = is_defined || secrets.searched().any(|it| value.contains(&it.value));
             if let Some(name) = references::option_name(&option, &value, is_secret) {
                 secrets.0.push(Secret::new(name, &value, Scope::Option));
             }

@@ -99,10 +99,16 @@ pub(super) fn definitions(key: &str, text: &str, in_program: bool) -> Vec<Defini
             .map(|range| ("url_password".to_owned(), range)),
     );
     found.extend(private_keys(text).map(|range| ("private_key".to_owned(), range)));
-    found.retain(|(_, range)| {
+    found.retain(|(name, range)| {
         let value = &text[range.clone()];
         let is_placeholder = value.starts_with('{') && value.ends_with('}') && !value.contains('"');
-        value.len() >= BYTES_MIN && !value.contains(COMPUTED) && !is_placeholder && !is_path(value)
+        // The short values of other names are usually settings, as in `ALLOW_EMPTY_PASSWORD=yes`.
+        let bytes_min = if ["password", "url_password"].contains(&name.as_str()) && !in_program {
+            1
+        } else {
+            BYTES_MIN
+        };
+        value.len() >= bytes_min && !value.contains(COMPUTED) && !is_placeholder && !is_path(value)
     });
     found
 }

@@ -61,7 +61,10 @@ fn a_word_or_a_name_is_masked_only_where_it_is_defined() {
         command = ['postgres']\nenv = { PGPASSWORD = 'postgres', PGUSER = 'postgres', APP_TOKEN = 'my-shop' }";
     let (_dir, test) = configured(&[("system.toml", system)], "--option password=postgres");
     let spec = stored(&test).spec.unwrap();
-    assert_eq!((&*spec.name, &*spec.options["password"]), ("my-shop", "root"));
+    assert_eq!(
+        (&*spec.name, &*spec.options["password"]),
+        ("my-shop", "[secret:PASSWORD]")
+    );
     assert_eq!(spec.processes[0].command, ["postgres"]);
     assert_eq!(
         Vec::from_iter(spec.processes[0].env.values()),
@@ -86,6 +89,21 @@ fn a_numeric_password_is_masked() {
             .to_toml()
             .contains("90817263")
     );
+}
+
+#[test]
+fn a_short_or_numeric_password_is_masked_where_it_is_defined() {
+    let system = "name = 'mine'\nread-mode = [{ name = 'primary' }]\noptions.password = ''\n\
+        process = [{ command = ['serve', 'amqp://app:q9z@n1'], env.ALLOW_EMPTY_PASSWORD = 'yes' }]\n\
+        client = { driver = 'resp', port = 6379, password = 'x7#Qp' }";
+    let (_dir, test) = configured(&[("system.toml", system)], "--option password=48151623");
+    let json = test.to_json();
+    for secret in ["x7#Qp", "q9z", "48151623"] {
+        assert!(!json.contains(secret), "{json}");
+        assert_eq!(redact(secret), secret);
+    }
+    assert!(json.contains("\"yes\""));
+    assert_eq!(stored(&test).unmasked().unwrap().options, test.options);
 }
 
 #[test]
