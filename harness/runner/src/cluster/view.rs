@@ -507,8 +507,17 @@ async fn observe(cluster: Arc<Cluster>, node: &Watched) -> (Option<Observation>,
             .record(began.elapsed(), status.is_ok());
         status
     };
+    // A server may read its role and its term separately. If it is paused in between, it reports its successor's term.
+    let confirmed = async |driver| {
+        let status = poll(driver).await?;
+        let is_known = view.nodes()[index].last_known == (ObservedState::Role(Role::Leader), status.term);
+        match status.role == Role::Leader && status.term > 0 && !is_known {
+            true => poll(driver).await,
+            false => Ok(status),
+        }
+    };
     if let Some(driver) = node.driver.filter(|_| !is_removed)
-        && let Ok(status) = poll(driver).await
+        && let Ok(status) = confirmed(driver).await
     {
         if status.role == Role::Leader && driver.routes_requests() && cluster.with_clients().contains(&at) {
             cluster.network().record_clients_at(node_of(&at));
