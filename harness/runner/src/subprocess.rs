@@ -14,18 +14,19 @@ use nix::unistd::Pid;
 const POLL: Duration = Duration::from_millis(5);
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 
-/// Returns the status, and the end of stdout and stderr. After `timeout`, the command is killed with its children, and has
+/// Returns the status, and the end of stdout followed by that of stderr. After `timeout`, the command is killed with its children, and has
 /// no status.
 pub(crate) fn output_within(
     command: &mut Command,
     timeout: Duration,
 ) -> io::Result<(Option<ExitStatus>, String)> {
     // A pipe would stay open in whatever the command leaves running, such as a server that it starts.
-    let mut output = File::from(memfd_create("output", MFdFlags::MFD_CLOEXEC)?);
+    let stream = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
+    let (stdout, stderr) = (stream()?, stream()?);
     command
         .stdin(Stdio::null())
-        .stdout(output.try_clone()?)
-        .stderr(output.try_clone()?);
+        .stdout(stdout.try_clone()?)
+        .stderr(stderr.try_clone()?);
     // The group also keeps Ctrl-C from a command that heals a fault.
     let (mut child, deadline) = (command.process_group(0).spawn()?, Instant::now() + timeout);
     let status = loop {
@@ -38,12 +39,16 @@ pub(crate) fn output_within(
             status => break status,
         }
     };
+    Ok((status, tail(stdout)? + &tail(stderr)?))
+}
+
+fn tail(mut output: File) -> io::Result<String> {
     output.seek(io::SeekFrom::Start(
         output.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX),
     ))?;
     let mut bytes = Vec::new();
     output.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok((status, String::from_utf8_lossy(&bytes).into_owned()))
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]
@@ -55,9 +60,9 @@ mod tests {
         let run = |script, timeout| output_within(Command::new("sh").args(["-c", script]), timeout).unwrap();
         assert_eq!(run("sleep 600", Duration::ZERO).0, None);
         let (status, output) = run(
-            "echo 1.2; tail -f --pid=$PPID /dev/null &",
+            "echo python3.11 >&2; echo 1.2; tail -f --pid=$PPID /dev/null &",
             Duration::from_secs(600),
         );
-        assert!(status.unwrap().success() && output == "1.2\n");
+        assert!(status.unwrap().success() && output == "1.2\npython3.11\n");
     }
 }
