@@ -482,6 +482,13 @@ impl Test {
         })
     }
 
+    /// Whether its only evidence is the final total of the workload `counter`.
+    pub(crate) fn has_eventual_counter(&self) -> bool {
+        self.workload().is_ok_and(|it| it.is_named("counter"))
+            && self.maelstrom().is_none()
+            && self.read_modes.iter().all(|mode| mode.claim == ops::EVENTUAL)
+    }
+
     /// Whether its workload is a built-in one.
     pub(crate) fn has_built_in_workload(&self) -> bool {
         let mut built_in = WORKLOADS.iter().chain(OPT_IN_WORKLOADS);

@@ -62,6 +62,7 @@ impl Load {
         load.service.duties.get_or_init(|| Duties {
             voters: test.layout().voters,
             has_standbys: test.spec().is_some_and(|file| file.standbys),
+            may_reject: test.maelstrom().is_some(),
         });
         // Other generators may need the state of the operation to decode its response.
         if test.ops().is_some() && test.has_built_in_workload() {

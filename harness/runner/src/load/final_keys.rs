@@ -31,7 +31,7 @@ struct Required {
 }
 
 impl FinalKeys {
-    /// The keys of a workload on so many nodes. If some read modes are linearizable, only they can satisfy the requirement,
+    /// The keys of a workload on so many nodes. If some read modes are never stale, only they can satisfy the requirement,
     /// because the others may return an old value without violating their claim.
     pub(crate) fn new(generator: &dyn OpGenerator, nodes: usize, modes: &[JudgedMode]) -> Self {
         let mut all = generator.written_keys();
@@ -42,8 +42,12 @@ impl FinalKeys {
                 .into_iter()
                 .filter(|key| !keys.contains(key)),
         );
-        let is_linearizable = |mode: &JudgedMode| mode.claim == Consistency::Linearizable.name();
-        let has_linearizable = modes.iter().any(is_linearizable);
+        let is_current = |mode: &JudgedMode| {
+            mode.claim
+                .parse()
+                .is_ok_and(|it: Consistency| it.implies(Consistency::Regular))
+        };
+        let has_current = modes.iter().any(is_current);
         Self {
             all,
             taken: (0..nodes).map(|_| AtomicUsize::new(0)).collect(),
@@ -51,7 +55,7 @@ impl FinalKeys {
             required: Mutex::new(Required { keys, cursor: Key(0) }),
             is_conclusive: modes
                 .iter()
-                .map(|mode| !has_linearizable || is_linearizable(mode))
+                .map(|mode| !has_current || is_current(mode))
                 .collect(),
         }
     }

@@ -143,6 +143,7 @@ struct Entry {
     is_slow: bool,
     /// Whether its node must serve what its peers do. See [`Duties`].
     class: Option<Class>,
+    may_reject: bool,
     last_failure: Failure,
     /// The last late response while it was pending.
     late_response: Option<String>,
@@ -171,6 +172,8 @@ pub(crate) struct Duties {
     pub(crate) voters: usize,
     /// Whether a node need not serve what it has never served.
     pub(crate) has_standbys: bool,
+    /// Whether a node may reject what only one other node serves. A Maelstrom program cannot declare its standbys.
+    pub(crate) may_reject: bool,
 }
 
 /// The entries of each node.
@@ -295,7 +298,8 @@ impl Entry {
             Some(is_leader) => equals.any(|it| it.roles[usize::from(is_leader)]),
             None => match equals.filter(|it| it.is_served()).count() {
                 0 => false,
-                1 => self.last_failure.cause != Cause::Rejection && !has_moved(peers, false),
+                1 if self.may_reject && self.last_failure.cause == Cause::Rejection => false,
+                1 => !has_moved(peers, false),
                 _ => true,
             },
         }
@@ -355,6 +359,7 @@ impl Service {
                         Class::Other
                     }
                 }),
+                may_reject: duties.is_some_and(|it| it.may_reject),
                 ..Entry::default()
             };
             nodes[node].push((attempt.operation, entry));

@@ -40,6 +40,19 @@ pub(super) fn collect(
             "raise --budget".to_owned()
         }));
     }
+    if test.has_eventual_counter() && after.final_reads.is_some() {
+        let advice = || {
+            "raise --op-timeout, run fewer faults at a time as `splitbrain hunt` does, or use --workload set"
+                .to_owned()
+        };
+        let met = "the total would have exposed a duplicated increment";
+        all.push(condition(
+            "duplicates-detectable",
+            met,
+            after.blind_spot.as_slice(),
+            advice,
+        ));
+    }
     all.extend(suite::conditions(test, &after.suite, faults));
     if let Some(required) = test.availability {
         let met = "enough requests succeeded without waiting for a fault to end";

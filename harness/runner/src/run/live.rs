@@ -142,6 +142,8 @@ pub(super) struct Aftermath {
     pub(super) final_state_ns: Option<u64>,
     /// Acknowledged writes that the workload never read back.
     pub(super) unread: Option<String>,
+    /// Why the total of a counter could hide a duplicated update.
+    pub(super) blind_spot: Option<String>,
     /// The comparison of the digests that the nodes reported.
     pub(super) replicas: Comparison,
     /// The final reads of each node, if there were no digests.
@@ -212,12 +214,7 @@ fn report_errors(load: &Load, after: &mut Aftermath) -> Result<()> {
         tracing::warn!("{line}");
     }
     after.client_gaps = load.errors.gaps();
-    let advice =
-        "raise --op-timeout, run fewer faults at a time as `splitbrain hunt` does, or use --workload set";
-    let blind_spot = load.generator().blind_spot();
-    after
-        .client_gaps
-        .extend(blind_spot.map(|detail| Gap::new("duplicates-detectable", detail, Some(advice.to_owned()))));
+    after.blind_spot = load.generator().blind_spot();
     after.corrupt_response = load.errors.corrupt_response.get().cloned();
     after
         .troubles
@@ -261,6 +258,7 @@ impl Stage<'_> {
             final_reads: None,
             final_state_ns: None,
             unread: None,
+            blind_spot: None,
             replicas: Comparison::default(),
             last_reads: None,
             weights: self.test.weights(),

@@ -80,7 +80,10 @@ impl Observed {
         if let Some(claim) = undecided.filter(|_| !is_reported) {
             let detail = format!("{} was not decided: {}", claim.read_mode, claim.reason);
             let mut undecided = Assessment::default();
-            undecided.gaps.push(Gap::new("undecided", detail, None));
+            let advice = "check that run with `splitbrain check --check-time-limit 10m`, or lower `rate` in the system file";
+            undecided
+                .gaps
+                .push(Gap::new("undecided", detail, Some(advice.to_owned())));
             self.all.add_lasting(&undecided, directory);
         }
     }

@@ -372,7 +372,11 @@ fn every_key_must_be_served_again_unless_its_shard_has_moved() {
 fn a_node_must_serve_what_its_equals_serve() {
     let unserved = |nodes: [(Option<bool>, bool); 3], voters, has_standbys| {
         let service = Service::new(3);
-        service.duties.get_or_init(|| Duties { voters, has_standbys });
+        service.duties.get_or_init(|| Duties {
+            voters,
+            has_standbys,
+            may_reject: false,
+        });
         send(&service, 0..9, nodes);
         let pending = service.pending(&nodes.map(|(role, _)| role), NOW);
         assert_eq!(service.is_standby(2, nodes[2].0, None), pending.is_empty());
@@ -393,7 +397,7 @@ fn a_node_must_serve_what_its_equals_serve() {
     );
     assert_eq!(
         unserved([(None, true), (None, false), (None, false)], 3, false),
-        []
+        [(1, vec![0]), (2, vec![0])]
     );
 }
 

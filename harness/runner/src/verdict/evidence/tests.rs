@@ -1,4 +1,4 @@
-use splitbrain_checker::history::{History, Key, ProcessId, ReadModeId, Value};
+use splitbrain_checker::history::{History, Key, NodeName, ProcessId, ReadModeId, Value};
 
 use super::*;
 use crate::config::configure;
@@ -216,4 +216,23 @@ fn an_unverified_clock_fault_suggests_that_the_clock_is_not_read() {
     let mut run = Run::new("");
     (run.faults[0].kind, run.faults[0].proven) = ("clock".into(), false);
     run.misses("faults-took-effect", "was not verified", "never reads that clock");
+}
+
+#[test]
+fn clients_must_move_if_several_nodes_serve_a_session_claim() {
+    let mut run = Run::new("--system zab --read-mode local,sync-local");
+    let is_required = |run: &Run| {
+        let unmet = run.unmet();
+        unmet
+            .iter()
+            .find(|it| it.name == "clients-moved")
+            .unwrap()
+            .required
+    };
+    assert!(!is_required(&run));
+    for (index, op) in run.history.ops.iter_mut().enumerate() {
+        let node = (index / 4 % 2) as u16;
+        (op.process, op.node) = (ProcessId(node.into()), Some(NodeName(node)));
+    }
+    assert!(is_required(&run));
 }
