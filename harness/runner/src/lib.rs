@@ -10,7 +10,8 @@
 //! | [`fetch`] | downloads released versions of systems, and unpacks images |
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
-//! | [`history`] | records operations and faults |
+//! | [`history`] | records operations |
+//! | `recording` | records all other observations |
 //! | [`logs`] | copies log lines with their times, and merges them with other events |
 //! | `cluster` | starts and observes the nodes |
 //! | [`build`] | identifies the tested code |
@@ -18,12 +19,13 @@
 //! | `faults` | the nemesis |
 //! | `suite` | test commands, assertions and forbidden log patterns |
 //! | [`check`] | checks a history against claims |
-//! | [`verdict`] | combines claims and evidence |
 //! | [`report`] | writes and explains the results |
+//! | [`assess`] | derives the results from the directory of a run |
 //! | [`run`] | executes the phases in order |
 //!
 //! Nodes are reached only through their processes, sockets and files. Nothing here knows of other runs.
 
+pub mod assess;
 pub mod build;
 pub mod check;
 mod cluster;
@@ -38,6 +40,7 @@ pub mod load;
 pub mod logs;
 pub mod names;
 pub mod output;
+mod recording;
 pub mod report;
 pub mod run;
 pub mod store;
@@ -45,7 +48,6 @@ mod subprocess;
 mod suite;
 mod user_workload;
 pub mod utc;
-pub mod verdict;
 
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

@@ -10,8 +10,8 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Level, Order};
-use splitbrain_reports::results::{ClaimVerdict, RunResults};
-use splitbrain_runner::verdict::evidence::FINAL_READS;
+use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_runner::assess::names::FINAL_READS;
 
 use super::check_assessment;
 use super::check_modes::{Claims, OWN_CLAIMS, check_modes};
@@ -19,12 +19,12 @@ use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{check_claim, history_file, visualise};
 
+use crate::assess::stored;
 use crate::check::isolation::{self, IsolationReport};
 use crate::check::{Certified, JudgeOptions, Judged, calls, flat, rules};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::report::redraw::read_results;
 use crate::report::responders;
 use crate::store::RunDirectory;
 
@@ -389,26 +389,31 @@ impl Checked {
         } else {
             None
         };
-        let run = RunDirectory::open(directory).ok();
-        let results = match run.as_ref().and_then(|run| read_results(run).ok()) {
-            Some(results) => results,
-            // A directory of Jepsen has a test.json too.
-            None if run.is_some_and(|run| run.nemesis().is_file()) => check_assessment::unfinished(),
-            None => RunResults::default(),
-        };
+        // A directory of Jepsen has a test.json too.
+        let run = RunDirectory::open(directory)
+            .ok()
+            .filter(|run| run.nemesis().is_file() || run.results().is_file());
+        let results = run.as_ref().map(stored::results).transpose()?.unwrap_or_default();
+        let truncation = run
+            .as_ref()
+            .map(|run| stored::truncation(run, &results))
+            .transpose()?;
+        let is_recorded = run.is_some_and(|run| run.record().is_file());
         // A user's rule about the whole history may rely on the final operations, as one about a drained queue does.
         let is_premature = matches!(self.model, Model::Custom(_))
             && results
                 .claims
                 .iter()
                 .all(|it| it.verdict == ClaimVerdict::Unknown)
-            && results
-                .evidence
-                .iter()
-                .any(|it| it.name == FINAL_READS && !it.met);
+            && (results.interrupted
+                || results
+                    .evidence
+                    .iter()
+                    .any(|it| it.name == FINAL_READS && !it.met));
         let excuse =
             excuse.or_else(|| is_premature.then(|| "the run did not finish its final operations".to_owned()));
-        check_assessment::add_run(&mut report.assessment, results, excuse);
+        report.assessment.gaps.splice(0..0, truncation.flatten());
+        check_assessment::add_run(&mut report.assessment, results, excuse, is_recorded);
         let of_history =
             std::mem::replace(&mut report.verdict, check_assessment::verdict(&report.assessment));
         if of_history == report.verdict {

@@ -1,11 +1,10 @@
 //! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
 
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
-use splitbrain_reports::results::{ClaimVerdict, Condition, RunResults, RunVerdict};
+use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use crate::check::Judged;
 use crate::check::explanation::Explanation;
-use splitbrain_runner::verdict::evidence::FINAL_READS;
 
 /// The assessment of a history that was checked for this model.
 pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
@@ -38,23 +37,14 @@ pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
     assessment
 }
 
-/// What is known of a run that has no readable results, because it was killed or is still in progress.
-pub(super) fn unfinished() -> RunResults {
-    let final_reads = Condition {
-        name: FINAL_READS.to_owned(),
-        met: false,
-        required: true,
-        detail: "the run did not finish, or its results.json is unreadable".to_owned(),
-        advice: None,
-    };
-    RunResults {
-        evidence: vec![final_reads],
-        ..RunResults::default()
-    }
-}
-
-/// Adds what a run observed outside its history. `excuse` says why its system promises nothing.
-pub(super) fn add_run(assessment: &mut Assessment, results: RunResults, excuse: Option<String>) {
+/// Adds what a run observed outside its history. `excuse` says why its system promises nothing. Unless the run `is_recorded`,
+/// only its results have its other findings, so they are unconfirmed.
+pub(super) fn add_run(
+    assessment: &mut Assessment,
+    results: RunResults,
+    excuse: Option<String>,
+    is_recorded: bool,
+) {
     let (run, claims) = (results.assessment, results.claims);
     let shown = results.counterexample.as_ref().map(|it| &it.read_mode);
     let is_in_history = |finding: &Finding| {
@@ -73,6 +63,7 @@ pub(super) fn add_run(assessment: &mut Assessment, results: RunResults, excuse: 
     }
     others
         .iter_mut()
+        .filter(|_| !is_recorded)
         .for_each(|it| it.mark_unconfirmed("only the run observed it"));
     assessment.findings.extend(others);
     assessment.warnings = run.warnings;
@@ -87,6 +78,12 @@ pub(super) fn add_run(assessment: &mut Assessment, results: RunResults, excuse: 
         gaps.extend(unmet.map(|it| Gap::new(&it.name, &it.detail, None)));
     }
     let errors = run.errors.into_iter().map(|error| Gap::new("run", error, None));
+    gaps.retain(|gap| {
+        assessment
+            .gaps
+            .iter()
+            .all(|known| known.name != gap.name || gap.name == "claim-decided")
+    });
     assessment.gaps.extend(errors.chain(gaps));
 }
 
@@ -132,7 +129,7 @@ mod tests {
             .collect();
         // The history is valid for the model of this check.
         let mut assessment = Assessment::default();
-        add_run(&mut assessment, results, None);
+        add_run(&mut assessment, results, None, false);
         let findings = assessment
             .findings
             .iter()

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::assess::stored;
 use crate::bug_report;
 use crate::campaign::dashboard;
 use crate::campaign::directory::CampaignDirectory;
@@ -13,7 +14,6 @@ use crate::compare;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
-use crate::report::redraw::redraw;
 use crate::store::{ComparisonDirectory, RunDirectory};
 
 /// The arguments of `report`.
@@ -26,7 +26,7 @@ pub(super) struct ReportArgs {
     bug: bool,
 }
 
-/// Renders `report.html` and the plots from the run's directory. It does not repeat the checks.
+/// Renders `report.html` and the plots from the run's directory. A run without results is assessed first.
 pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
     if args.bug {
         let run = RunDirectory::open(&args.run)?;
@@ -55,7 +55,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         return Ok(Exit::Pass);
     }
     let directory = RunDirectory::open(&args.run)?;
-    redraw(&directory)?;
+    stored::report(&directory)?;
     output::print(&format!("{}\n", directory.report().display()));
     Ok(Exit::Pass)
 }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
+use crate::assess::names::CONTROL_APPLIED;
 use crate::config::control::{self, Control};
 use crate::config::{self, SUITE};
 use crate::executor::{Stored, retention, run_alone, test_command};
@@ -16,7 +17,6 @@ use crate::options::TestOptions;
 use crate::output::{self, paragraph};
 use crate::run::diagnosis;
 use crate::test_file::Test;
-use crate::verdict::evidence::CONTROL_APPLIED;
 use crate::workload::{Model, Weights};
 
 /// A queue that is almost empty would lose nothing in a rollback.

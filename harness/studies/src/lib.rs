@@ -45,7 +45,7 @@ pub use splitbrain_simulator as simulate;
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
-    check, config, exit, failure, fetch, load, names, output, report, run, store, utc, verdict,
+    assess, check, config, exit, failure, fetch, load, names, output, report, run, store, utc,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;

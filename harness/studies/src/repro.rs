@@ -14,6 +14,7 @@ use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::migrate;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
+use crate::assess::stored;
 use crate::config;
 use crate::executor::retention::results_in;
 use crate::executor::{Stored, run_alone, test_command};
@@ -21,7 +22,6 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::merged::Merged;
 use crate::output;
-use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::run;
 use crate::schedule_file;
@@ -120,7 +120,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
     let folder = RunDirectory::open(&options.run)?;
-    let was = read_results(&folder)?;
+    let was = stored::completed(&folder)?;
     let mut test = Test::read(&folder.test_json())?;
     crate::system_files::restore(
         &mut test,

@@ -198,8 +198,9 @@ impl Evidence {
 }
 
 /// The facts about a fault that later steps depend on. Its [`Evidence`] describes them for users.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
+#[serde(default)]
 pub struct Effects {
     /// Why the system rejected an action.
     pub rejection: Option<String>,

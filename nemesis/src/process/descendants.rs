@@ -57,13 +57,14 @@ fn is_worker(flags: u32, age: Duration) -> bool {
 }
 
 /// A process of a node, other than its first, that has exited.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Exited {
     /// The name of its program.
     pub name: String,
     /// The process id.
     pub pid: u32,
     /// Its exit status. Before Linux 6.15 that is unknown once its parent has collected it.
+    #[serde(with = "crate::process::wait_status::optional")]
     pub status: Option<ExitStatus>,
     /// Whether it was a server.
     pub was_server: bool,

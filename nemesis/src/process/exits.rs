@@ -19,7 +19,7 @@ use crate::disk::Disk;
 const DISTINCT_MAX: usize = 8;
 
 /// Why an exit is not a crash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ExitClass {
     /// Its message names the error that was injected.
     Injected,
@@ -37,7 +37,7 @@ pub struct ExpectedExits {
 }
 
 /// Exits of a node that were not crashes, and differ only in their numbers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct RecordedExit {
     /// The first one.
     pub exit: UnexpectedExit,

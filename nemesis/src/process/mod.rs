@@ -25,6 +25,7 @@ mod throttle;
 mod unexpected_exit;
 mod versions;
 mod virtual_clock;
+mod wait_status;
 
 use std::fs::{self, File, OpenOptions};
 use std::io;

@@ -9,7 +9,7 @@ use super::Cause;
 use crate::node::Node;
 
 /// A node's process that exited unexpectedly.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct UnexpectedExit {
     /// The node.
     pub node: Node,
@@ -18,6 +18,7 @@ pub struct UnexpectedExit {
     /// The name of its program, if the node may consist of several.
     pub program: Option<String>,
     /// Its exit status.
+    #[serde(with = "crate::process::wait_status")]
     pub status: ExitStatus,
     /// The last lines that it wrote to stdout and stderr, in time order. Under a memory fault, a line of any log that
     /// reports a failed allocation precedes them.

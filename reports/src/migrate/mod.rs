@@ -18,8 +18,8 @@ use serde_json::Value;
 pub use campaign::{event, setup};
 pub use commands::{argument, command, hashed_argument};
 pub use night::{FinishedUnit, night};
-pub use results::fault;
 pub(crate) use results::results;
+pub use results::{fault, faults};
 pub use test_file::test;
 
 /// Converts `comparison.json`.

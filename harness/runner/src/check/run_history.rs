@@ -180,7 +180,7 @@ impl<'a> RunHistory<'a> {
 }
 
 /// The history file, which may have been compressed, and its name.
-pub(super) fn open(file: &Path) -> Result<(Box<dyn BufRead>, String), ReadError> {
+pub(crate) fn open(file: &Path) -> Result<(Box<dyn BufRead>, String), ReadError> {
     if let Some((packed, name)) = compaction::compressed(file) {
         return Ok((Box::new(packed), name));
     }

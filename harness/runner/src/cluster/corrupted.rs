@@ -8,8 +8,8 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Nodes as _;
 
 use super::nodes::Cluster;
-use super::recovery::Recovery;
 use super::view::View;
+use crate::recording::Recovery;
 
 /// How often a corrupted node is checked for an exit while it catches up.
 const EXIT_POLL: Duration = Duration::from_secs(2);

@@ -6,19 +6,11 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use crate::recording::Demand;
 use splitbrain_clock::real;
 
 /// The interval between samples. A thread's counters are lost when it exits.
 const INTERVAL: Duration = Duration::from_millis(500);
-
-/// The demand of all threads during a period.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Demand {
-    /// The mean number of CPUs in use.
-    pub(crate) cpus: f64,
-    /// How long a runnable thread waited for a CPU on average, in the system's time.
-    pub(crate) delay: Duration,
-}
 
 /// Samples the demand until it is finished.
 pub(crate) struct Meter(Sender<()>, JoinHandle<Demand>);

@@ -1,6 +1,4 @@
-//! What the faults of a run could reach. `verdict/reach.rs` decides whether they did.
-
-use std::path::PathBuf;
+//! What the faults of a run could reach. `assess/rules/reach.rs` decides whether they did.
 
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::node::Node;
@@ -10,20 +8,7 @@ use super::nodes::Cluster;
 use super::supervisor;
 use crate::config::test_file::Test;
 use crate::failure::{Result, host};
-
-/// The state of a cluster at the end of the load.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Reach {
-    /// The nodes that are subject to faults and whose programs exited permanently, each with the time on the
-    /// history's clock.
-    pub(crate) exits_ns: Vec<(Node, u64)>,
-    /// The nodes that no client used.
-    pub(crate) without_clients: Vec<Node>,
-    /// The pairs of groups that exchanged packets, if those were counted.
-    pub(crate) links: Vec<(String, String)>,
-    /// The files that nodes wrote outside their disks: the node, the path on it, and that in the sandbox.
-    pub(crate) off_disk: Vec<(Node, PathBuf, PathBuf)>,
-}
+use crate::recording::Reach;
 
 impl Reach {
     pub(crate) fn observe(cluster: &Cluster, now_ns: u64) -> Result<Self> {
@@ -37,7 +22,10 @@ impl Reach {
         for node in network.nodes() {
             let files = layer::written(NodeId(node.0))
                 .map_err(|error| host("listing the files of a node", &error))?;
-            off_disk.extend(files.into_iter().map(|(path, file)| (*node, path, file)));
+            let data = files
+                .iter()
+                .filter(|(path, file)| !layer::is_diagnostic(path, file));
+            off_disk.extend(data.map(|(path, _)| (*node, path.display().to_string())));
         }
         Ok(Self {
             off_disk,

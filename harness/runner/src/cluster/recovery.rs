@@ -15,6 +15,7 @@ use super::nodes::Cluster;
 use super::view::{View, ask};
 use crate::config::profile::Profile;
 use crate::config::time_scale::TimeScale;
+use crate::recording::Recovery;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
 const NEVER: Duration = Duration::from_secs(30);
@@ -26,19 +27,6 @@ const LOADS_MAX: u32 = 5;
 const UNKNOWN_SPEED: Duration = Duration::from_secs(30);
 /// The interval between probes of the host's disk during the wait.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The outcome of the recovery after all faults were healed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Recovery {
-    /// Why it did not recover in time, a sentence each.
-    pub(crate) doubts: Vec<String>,
-    /// Why it will never recover, as far as a test can show.
-    pub(crate) failure: Option<String>,
-    /// Whether only the load of the host prevents that conclusion.
-    pub(crate) is_host_busy: bool,
-    /// Whether the driver or the system file may be at fault, so that failed requests show nothing about the system.
-    pub(crate) is_misconfigured: bool,
-}
 
 /// How long to wait for a cluster to recover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::recording::{Comparison, Mismatch};
 use splitbrain_checker::history::{Key, Value};
 use splitbrain_consensus::Version;
 use splitbrain_service::wire::Digest;
@@ -52,15 +53,6 @@ impl Digests {
     }
 }
 
-/// The result of comparing the replicas.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Comparison {
-    /// The number of comparisons between two nodes.
-    pub(crate) compared: u64,
-    /// A sentence that describes the divergence, if there is one.
-    pub(crate) difference: Option<String>,
-}
-
 /// The final read of a register at one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LastRead {
@@ -87,9 +79,8 @@ pub(crate) struct LastReads {
 
 impl LastReads {
     /// Compares the reads of each key. If all nodes had applied the same version, any difference counts.
-    /// Otherwise a node may be lagging, so only two values with the same version count, unless `may_share`
-    /// allows them.
-    pub(crate) fn compare(&self, may_share: impl Fn(Key, [Option<Value>; 2]) -> bool) -> Comparison {
+    /// Otherwise a node may be lagging, so only two values with the same version count.
+    pub(crate) fn compare(&self) -> Comparison {
         let reads = &self.reads;
         // If a read is newer than the applied version, the status uses another counter, or none.
         let at_rest = self
@@ -104,15 +95,15 @@ impl LastReads {
                 continue;
             }
             comparison.compared += 1;
-            let differs = (known.value, known.version) != (read.value, read.version);
-            if differs && !(at_rest.is_none() && may_share(read.key, [known.value, read.value])) {
-                comparison.difference.get_or_insert_with(|| {
-                    let when = match at_rest {
-                        Some(version) => format!(", though both had applied version {}", version.0),
-                        None => String::new(),
-                    };
-                    let (one, other) = (known.describe(), read.describe());
-                    format!("of key {}, {one} and {other}{when}", read.key.0)
+            if (known.value, known.version) != (read.value, read.version) {
+                let when = at_rest.map_or_else(String::new, |it| {
+                    format!(", though both had applied version {}", it.0)
+                });
+                let (one, other) = (known.describe(), read.describe());
+                let values = [known.value, read.value].map(|value| value.map(|it| it.0));
+                comparison.mismatches.push(Mismatch {
+                    sentence: format!("of key {}, {one} and {other}{when}", read.key.0),
+                    writes: at_rest.is_none().then_some((read.key.0, values)),
                 });
             }
         }
@@ -175,7 +166,7 @@ mod tests {
 
     fn compare(reads: &[LastRead], at_rest: Option<Version>) -> Comparison {
         let reads = reads.to_vec();
-        LastReads { reads, at_rest }.compare(|_, _| false)
+        LastReads { reads, at_rest }.compare()
     }
 
     #[test]
@@ -186,7 +177,10 @@ mod tests {
             read("n3", None, 0),
         ];
         assert_eq!(compare(&reads, None), Comparison::default());
-        let difference = compare(&reads, Some(Version(12))).difference;
+        let difference = compare(&reads, Some(Version(12)))
+            .mismatches
+            .pop()
+            .map(|it| it.sentence);
         assert_eq!(
             difference.as_deref(),
             Some(
@@ -206,7 +200,7 @@ mod tests {
     #[test]
     fn two_values_of_one_version_always_differ() {
         let reads = [read("n1", Some(7), 9), read("n2", Some(5), 9)];
-        let difference = compare(&reads, None).difference;
+        let difference = compare(&reads, None).mismatches.pop().map(|it| it.sentence);
         assert_eq!(
             difference.as_deref(),
             Some("of key 3, n1 showed 7 at version 9 and n2 showed 5 at version 9")

@@ -17,11 +17,11 @@ use tokio::time;
 
 use super::group_view::GroupView;
 use super::nodes::{Cluster, node_of};
-use super::replicas::{Comparison, Digests};
+use super::replicas::Digests;
 use super::status_timeout::StatusTimeout;
 use super::supervisor;
 use crate::history::Clock;
-use crate::history::NemesisLog;
+use crate::recording::{Comparison, Journal, Mismatch};
 
 /// The interval between status requests to a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -416,7 +416,10 @@ impl View {
         let digests = self.digests();
         Comparison {
             compared: digests.compared,
-            difference: digests.difference.clone(),
+            mismatches: Vec::from_iter(digests.difference.clone().map(|sentence| Mismatch {
+                sentence,
+                writes: None,
+            })),
         }
     }
 }
@@ -430,7 +433,7 @@ pub(crate) struct Watched {
     pub(crate) view: Arc<View>,
     pub(crate) index: usize,
     /// Where its changes are recorded, unless the view of its group does that.
-    pub(crate) log: Option<Arc<NemesisLog>>,
+    pub(crate) journal: Option<Arc<Journal>>,
 }
 
 /// Watches one node until the task is dropped.
@@ -448,17 +451,17 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
         let (observed, term) = found.unwrap_or((ObservedState::Unknown, None));
         let before = view.nodes()[index].last_known;
 
-        match (view.update(index, observed, term), &node.log) {
+        match (view.update(index, observed, term), &node.journal) {
             (_, None) => {}
             (None, _) => view.nodes()[index].unchanged_ns = Some(polled_ns),
-            (Some((name, observed, term)), Some(log)) => {
+            (Some((name, observed, term)), Some(journal)) => {
                 if let ObservedState::Role(role) = observed
                     && before != (observed, term)
                 {
                     cluster.network().events().role(node_of(at), role.name());
                 }
                 if let Some(unchanged) = view.take_unchanged(index) {
-                    log.write(&unchanged);
+                    journal.write(&unchanged);
                 }
                 let reported = match observed {
                     ObservedState::Role(_) if !view.has_leader || node.driver.is_none() => {
@@ -466,7 +469,7 @@ pub(crate) async fn watch(cluster: Arc<Cluster>, node: Watched, clock: Clock) {
                     }
                     reported => reported,
                 };
-                log.write(&NemesisEvent::Node {
+                journal.write(&NemesisEvent::Node {
                     time: clock.now_ns(),
                     node: name,
                     role: reported.name().to_owned(),

@@ -14,7 +14,7 @@ use splitbrain_reports::results::NemesisEvent;
 
 use crate::cluster::nodes::Cluster;
 use crate::history::Clock;
-use crate::history::NemesisLog;
+use crate::recording::Journal;
 
 /// How often the clocks are read.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -34,7 +34,7 @@ impl ClockReader {
     ///
     /// # Errors
     /// If the thread cannot be created.
-    pub(crate) fn start(cluster: Arc<Cluster>, log: Arc<NemesisLog>, clock: Clock) -> io::Result<Self> {
+    pub(crate) fn start(cluster: Arc<Cluster>, journal: Arc<Journal>, clock: Clock) -> io::Result<Self> {
         let (stop, stopped) = mpsc::channel::<()>();
         let read = move || {
             // The first reading of each node's current clock.
@@ -51,7 +51,7 @@ impl ClockReader {
                     if before.pid != reading.pid && !control.survives_restart() {
                         *before = reading;
                     }
-                    log.write(&gained(node, before, &reading, clock));
+                    journal.write(&gained(node, before, &reading, clock));
                 }
             }
         };

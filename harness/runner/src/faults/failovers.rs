@@ -5,50 +5,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_reports::results::FaultRecord;
 use tokio::time;
 
 use crate::cluster::view::View;
 use crate::config::test_file::Test;
-use crate::history::NemesisLog;
 use crate::load::Load;
+use crate::recording::{Change, Event, Journal};
 use crate::workload::Weights;
 
 const POLL: Duration = Duration::from_millis(20);
-
-/// A change of leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
-    from: Node,
-    to: Node,
-    /// When the old leader was first seen to serve, and when the new one was first seen to lead.
-    from_ns: u64,
-    elected_ns: u64,
-    /// When a write had been acknowledged under the new leader, on the history's clock.
-    at_ns: u64,
-}
-
-impl Change {
-    /// The fault that took the old leader away from the new one. There is none if both were restarted, which also elects a leader.
-    pub(crate) fn cause<'a>(&self, faults: &'a [FaultRecord]) -> Option<&'a FaultRecord> {
-        let (from, to) = (self.from.to_string(), self.to.to_string());
-        let hit = faults.iter().filter(|fault| {
-            fault.nodes.contains(&from)
-                && fault.felt_ns().end > self.from_ns
-                && fault.start_ns < self.elected_ns
-        });
-        let is_active = |fault: &&FaultRecord| fault.felt_ns().contains(&self.elected_ns);
-        let spares_successor = |fault: &&FaultRecord| !fault.nodes.contains(&to);
-        let active = hit.clone().filter(is_active).rfind(spares_successor);
-        active.or_else(|| hit.clone().next_back().filter(spares_successor))
-    }
-
-    /// How long after the healing of its [cause](Self::cause) the new leader was first seen; zero if the fault was still active.
-    pub(crate) fn after_healing(&self, faults: &[FaultRecord]) -> Option<Duration> {
-        let healed_ns = self.cause(faults)?.felt_ns().end;
-        Some(Duration::from_nanos(self.elected_ns.saturating_sub(healed_ns)))
-    }
-}
 
 /// Whether the nodes that a fault left alone have a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,19 +62,20 @@ impl Failovers {
     }
 
     /// Follows the cluster until the task is dropped.
-    pub(crate) async fn watch(self: Arc<Self>, log: Arc<NemesisLog>) {
+    pub(crate) async fn watch(self: Arc<Self>, journal: Arc<Journal>) {
         loop {
             let acknowledged_ns = |node: Node| self.load.served.acknowledged_ns(node.index(), self.weights);
-            let (leaders, faulty) = (self.view.responding_leaders(), log.faulty_nodes());
+            let (leaders, faulty) = (self.view.responding_leaders(), journal.faulty_nodes());
             let now_ns = self.load.pen.clock().now_ns();
-            self.tracker().observe(&leaders, &faulty, now_ns, acknowledged_ns);
+            let new = {
+                let mut tracker = self.tracker();
+                let known = tracker.changes.len();
+                tracker.observe(&leaders, &faulty, now_ns, acknowledged_ns);
+                tracker.changes[known..].to_vec()
+            };
+            journal.record_all(new.into_iter().map(Event::Failover));
             time::sleep(POLL).await;
         }
-    }
-
-    /// All failovers so far.
-    pub(crate) fn all(&self) -> Vec<Change> {
-        self.tracker().changes.clone()
     }
 
     /// Whether the nodes other than `nodes` have acknowledged an update that was sent after `start_ns`. If the leader is unknown,
@@ -211,23 +177,10 @@ impl Tracker {
     }
 }
 
-/// The median duration of the failovers that were completed during a fault at the old leader, in milliseconds.
-pub(crate) fn median_ms(changes: &[Change], faults: &[FaultRecord]) -> Option<f64> {
-    let duration_ns = |change: &Change| {
-        let cause = change
-            .cause(faults)
-            .filter(|fault| fault.in_force_ns().contains(&change.at_ns))?;
-        Some(change.at_ns - cause.start_ns)
-    };
-    let mut durations_ns: Vec<u64> = changes.iter().filter_map(duration_ns).collect();
-    durations_ns.sort_unstable();
-    durations_ns
-        .get(durations_ns.len() / 2)
-        .map(|ns| *ns as f64 / 1e6)
-}
-
 #[cfg(test)]
 mod tests {
+    use splitbrain_reports::results::FaultRecord;
+
     use super::*;
 
     const N1: Node = Node(1);

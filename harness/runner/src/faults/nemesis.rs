@@ -28,8 +28,9 @@ use crate::config::groups::Traffic;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::host;
-use crate::history::{Clock, NemesisLog};
+use crate::history::Clock;
 use crate::load::Load;
+use crate::recording::{self, Journal};
 
 /// What the nemesis acts on, and what it watches.
 pub(crate) struct Context {
@@ -39,7 +40,7 @@ pub(crate) struct Context {
     pub(crate) view: Arc<View>,
     pub(crate) membership: Arc<dyn Membership + Send>,
     pub(crate) administrator: Administrator,
-    pub(crate) log: Arc<NemesisLog>,
+    pub(crate) journal: Arc<Journal>,
     pub(crate) load: Arc<Load>,
     pub(crate) failovers: Arc<Failovers>,
     pub(crate) quiet: Arc<Quiet>,
@@ -110,7 +111,7 @@ impl Context {
 
     /// Conducts the schedule, and those that replace it.
     fn conduct(self, stop: &StopRequest) -> Outcome {
-        let (log, clock) = (&*self.log, self.clock());
+        let (journal, clock) = (&*self.journal, self.clock());
         let primaries = || self.view.all_primaries();
         let arena = Arena {
             network: self.cluster.network(),
@@ -125,7 +126,7 @@ impl Context {
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
         if self.test.writes_avoid_faults {
-            self.load.avoided.get_or_init(|| Arc::clone(&self.log));
+            self.load.avoided.get_or_init(|| Arc::clone(&self.journal));
         }
         events.record_files();
         // The conductor starts only with the first fault, which may stop the node for good.
@@ -143,7 +144,10 @@ impl Context {
             ),
         };
         let mut schedule = test.schedule.clone();
-        log.state().postponed = postponed;
+        journal.record(recording::Event::Postponed(postponed));
+        if test.traffic.is_some() {
+            journal.record_test(&test);
+        }
         let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
         let mut holder = Holder::new(test.clone(), self.scale, postponed);
         let new_pacer = || {
@@ -167,11 +171,11 @@ impl Context {
                 &mut schedule,
                 &|| clock.now_ns().saturating_sub(origin_ns) / 1_000_000,
                 stop,
-                log,
+                journal,
             );
             let mut hold = |step: Step<'_>| {
                 // After a crash the run cannot pass, and the other nodes may be no quorum.
-                let has_crash = !log.state().crashed.is_empty();
+                let has_crash = journal.has_crash();
                 let held = step
                     .healed()
                     .filter(|held| self.test.removes_client_leader(held.event) && !is_application);
@@ -197,7 +201,7 @@ impl Context {
                     (Hold::Keep, _) => Some("awaiting failover".to_owned()),
                     _ => None,
                 };
-                let mut state = log.state();
+                let mut state = journal.pacing();
                 (state.held, state.awaited) = (held_before + step.waited, awaited);
                 state.time_limit = Some(holder.test.time_limit.0);
                 if decision != Hold::Keep {
@@ -214,10 +218,10 @@ impl Context {
                 };
                 let interruption = interruption(&event, &schedule).filter(|_| is_application);
                 self.load.generator().expect_interruption(interruption);
-                log.take(event, events);
+                journal.record_step(event, events);
                 if is_start {
                     self.load.service.suspend();
-                } else if let Some(healed_ns) = healed_ns.filter(|_| !log.has_active_fault()) {
+                } else if let Some(healed_ns) = healed_ns.filter(|_| !journal.has_active_fault()) {
                     self.load.service.expect(healed_ns);
                     if self.test.is_paced {
                         self.load.generator().await_convergence();
@@ -226,12 +230,17 @@ impl Context {
             };
             let conducted = conduct(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
-            let started = log.state().faults.len();
-            let remainder = self.quiet.remainder(&schedule, stop, log);
+            let started = journal.facts().faults.len();
+            let remainder = self.quiet.remainder(&schedule, stop, journal);
             match holder.next(started).or(remainder).filter(|_| is_whole) {
-                Some(rest) => schedule = rest,
+                Some(rest) => {
+                    journal.record_test(&holder.test);
+                    schedule = rest;
+                }
                 None => {
-                    log.state().control = control.map(|control| control.finish(is_whole));
+                    journal.record_all(
+                        control.map(|control| recording::Event::Control(control.finish(is_whole))),
+                    );
                     self.load.served.restart(clock.now_ns());
                     let (test, more) = pacer.map_or((holder.test, holder.notes), Pacer::finish);
                     notes.extend(more);

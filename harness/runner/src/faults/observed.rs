@@ -15,7 +15,7 @@ use crate::cluster::recovery::recovery_time;
 use crate::config::sequence::has_own_timing;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::history::restarts;
-use crate::load::service::Pending;
+use crate::recording::Pending;
 
 /// The cluster of a nemesis, as its clients and status requests show it.
 pub(super) struct Observed<'a> {
@@ -77,11 +77,11 @@ impl Observer for Observed<'_> {
         // A node that has survived a disk error may need the restart that a later fault brings.
         if self
             .context
-            .log
-            .state()
+            .journal
+            .facts()
             .effects
             .iter()
-            .any(|(_, it)| !it.surviving_nodes.is_empty())
+            .any(|it| !it.surviving_nodes.is_empty())
         {
             return Serving::Untested;
         }
@@ -133,7 +133,7 @@ impl<'a> Observed<'a> {
             .key
             .map_or_else(String::new, |key| format!(" of key {key}"));
         let node = Node(failing.node as u16 + 1).name(test.first_node());
-        format!("awaiting {}{key} at {node}", failing.operation.name)
+        format!("awaiting {}{key} at {node}", failing.operation)
     }
 
     /// The longest wait for service. Its loss is recorded by then, and remains a finding after a restart.

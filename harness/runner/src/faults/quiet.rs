@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use splitbrain_nemesis::conductor::StopRequest;
 use splitbrain_nemesis::schedule::Schedule;
 
-use crate::history::NemesisLog;
+use crate::recording::Journal;
 
 const POLL: Duration = Duration::from_millis(20);
 /// By how much quiet periods extend the load at most. Commands that request one after the other would never let it end.
@@ -55,7 +55,7 @@ impl Quiet {
         schedule: &mut Schedule,
         now_ms: &dyn Fn() -> u64,
         stop: &StopRequest,
-        log: &NemesisLog,
+        journal: &Journal,
     ) -> Duration {
         let first_ms = schedule
             .events
@@ -63,13 +63,13 @@ impl Quiet {
             .map(|fault| fault.start_ms)
             .min()
             .unwrap_or(u64::MAX);
-        let (held_before, mut delay_ms, mut extension) = (log.state().held, 0, Duration::ZERO);
+        let (held_before, mut delay_ms, mut extension) = (journal.pacing().held, 0, Duration::ZERO);
         loop {
             let mut state = self.state();
             if state.until.is_some() {
                 delay_ms = now_ms().saturating_sub(first_ms);
                 extension = Duration::from_millis(delay_ms).min(EXTENSION_MAX - state.extension);
-                log.state().held = held_before + extension;
+                journal.pacing().held = held_before + extension;
             }
             let is_quiet = state.is_wanted || state.until.is_some_and(|until| Instant::now() < until);
             if !is_quiet || stop.wait(Duration::ZERO) {
@@ -91,16 +91,16 @@ impl Quiet {
         &self,
         schedule: &Schedule,
         stop: &StopRequest,
-        log: &NemesisLog,
+        journal: &Journal,
     ) -> Option<Schedule> {
         let mut state = self.state();
         state.conductor = None;
         // The conductor may have finished before it saw the request.
         stop.take_drain();
         let mut rest = std::mem::take(&mut state.was_drained).then(|| schedule.clone())?;
-        let log = log.state();
+        let facts = journal.facts();
         rest.events.retain(|fault| {
-            !log.faults.contains_key(&fault.id) && log.missed.iter().all(|(id, _)| *id != fault.id)
+            !facts.faults.contains_key(&fault.id) && facts.missed.iter().all(|(id, _)| *id != fault.id)
         });
         (!rest.events.is_empty()).then_some(rest)
     }

@@ -10,6 +10,6 @@ mod writer;
 pub use clock::{Clock, seconds_between};
 pub use event::{Event, Response};
 pub use fault_log::read_nemesis;
-pub(crate) use fault_log::{NemesisLog, restarts};
+pub(crate) use fault_log::{read_json_lines, restarts};
 pub use recorder::{Pen, Recorder, Tally};
 pub use writer::{Buffer, Encoding};

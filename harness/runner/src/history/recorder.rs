@@ -25,7 +25,7 @@ use super::writer::{Buffer, Encoding, Writer};
 const FLUSH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How many ops there were so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Tally {
     /// Invoked.
     pub invoked: u64,

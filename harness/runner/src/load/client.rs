@@ -14,11 +14,12 @@ use tokio::time;
 
 use super::errors::Request;
 use super::response::{interpret, perform};
-use super::service::{Attempt, Cause, LateResponse, Operation};
+use super::service::{Attempt, LateResponse, Operation};
 use super::session::Exchanged;
 use super::{Load, NodeSession, Pace};
 use crate::failure::Failure;
 use crate::history::{Event, Response};
+use crate::recording::Cause;
 use crate::workload::ops::{Effect, Mark, Op};
 use crate::workload::{Placement, Thread};
 

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_drivers::Completion;
-use splitbrain_reports::assessment::{Finding, Gap};
-use splitbrain_reports::results::CounterexampleOp;
+use splitbrain_reports::assessment::Finding;
 
 use super::final_reads::is_unanswered;
 use crate::logs::capture::ClientErrors;
+use crate::recording::{self, UpdateErrors};
 
 /// How many different messages are counted. Later ones are dropped.
 const KINDS_MAX: usize = 200;
@@ -18,8 +18,6 @@ const REPORTED_MAX: usize = 20;
 const MESSAGE_CHARS_MAX: usize = 300;
 /// How many errors of updates are kept. Later ones are only in the event log.
 const UPDATES_MAX: usize = 200_000;
-/// How many of them a finding quotes.
-const QUOTED_MAX: usize = 4;
 
 #[derive(Default)]
 pub(crate) struct Errors {
@@ -27,7 +25,8 @@ pub(crate) struct Errors {
     kinds: Mutex<BTreeMap<String, (u64, String)>>,
     /// The event log, which gets every message.
     pub(crate) log: OnceLock<Option<ClientErrors>>,
-    of_updates: Mutex<UpdateErrors>,
+    /// The errors of updates, and their number.
+    of_updates: Mutex<(UpdateErrors, usize)>,
     /// The first response that cannot be decoded.
     pub(crate) corrupt_response: OnceLock<Finding>,
     /// The first response that exceeded the size limit.
@@ -45,21 +44,6 @@ pub(super) struct Request {
     pub(super) key: Option<u64>,
     /// The node that received it, if that is known.
     pub(super) node: Option<String>,
-}
-
-/// The error or late response of each failed update, by its process and invocation time. A failed read is never part of a counterexample.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct UpdateErrors(BTreeMap<(u64, u64), String>);
-
-impl UpdateErrors {
-    /// A sentence for each of these operations that got an error or a late response.
-    pub(crate) fn quote(&self, ops: &[CounterexampleOp]) -> Vec<String> {
-        let quote = |op: &CounterexampleOp| {
-            let what = self.0.get(&(op.process, op.start_ns))?;
-            Some(format!("{} by process {} {what}", op.shown(), op.process))
-        };
-        ops.iter().filter_map(quote).take(QUOTED_MAX).collect()
-    }
 }
 
 impl Errors {
@@ -100,13 +84,10 @@ impl Errors {
 
     fn keep(&self, request: &Request, text: impl FnOnce() -> String) {
         let mut kept = self.of_updates.lock().unwrap_or_else(PoisonError::into_inner);
-        if request.is_update && kept.0.len() < UPDATES_MAX {
-            kept.0.insert((request.process, request.invoked_ns), text());
+        if request.is_update && kept.1 < UPDATES_MAX {
+            kept.0.insert(request.process, request.invoked_ns, text());
+            kept.1 += 1;
         }
-    }
-
-    pub(crate) fn take_of_updates(&self) -> UpdateErrors {
-        std::mem::take(&mut self.of_updates.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     pub(crate) fn count(&self, message: &str) {
@@ -122,33 +103,20 @@ impl Errors {
         }
     }
 
-    /// The errors that may hide a wrong result.
-    pub(crate) fn gaps(&self) -> Vec<Gap> {
-        self.exception_gap().into_iter().chain(self.size_gap()).collect()
-    }
-
-    /// A Python client raised an exception that suggests a wrong result. Its author may expect that to fail the run.
-    fn exception_gap(&self) -> Option<Gap> {
-        const SUSPICIOUS: [&str; 5] = [
-            "AssertionError",
-            "AttributeError",
-            "TypeError",
-            "KeyError",
-            "IndexError",
-        ];
+    /// Takes what the rules need to know of the errors.
+    pub(crate) fn take(&self) -> recording::ClientErrors {
         let kinds = self.kinds.lock().unwrap_or_else(PoisonError::into_inner);
-        let examples = || kinds.values().map(|(_, example)| example);
-        let example = SUSPICIOUS
-            .iter()
-            .find_map(|name| examples().find(|it| it.starts_with(name)))?;
-        let detail = format!("the client raised `{example}`, which may hide a wrong result");
-        let advice = "return a result to have it checked, and raise another type of exception for an error of the server".to_owned();
-        Some(Gap::new("client-exception", detail, Some(advice)))
-    }
-
-    fn size_gap(&self) -> Option<Gap> {
-        let advice = "lower --rate or --time-limit, so that the data stays smaller".to_owned();
-        Some(Gap::new("response-size", self.oversized.get()?, Some(advice)))
+        let mut of_updates = self.of_updates.lock().unwrap_or_else(PoisonError::into_inner);
+        let caveats = splitbrain_drivers::http::limits();
+        recording::ClientErrors {
+            examples: kinds.values().map(|(_, example)| example.clone()).collect(),
+            of_updates: std::mem::take(&mut of_updates.0),
+            oversized: self.oversized.get().cloned(),
+            client_failure: self.client_failure.get().cloned(),
+            caveats: caveats
+                .map(|(name, detail)| (name.to_owned(), detail.to_owned()))
+                .collect(),
+        }
     }
 
     /// Log lines for the most frequent messages.
@@ -164,17 +132,6 @@ impl Errors {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_an_exception_that_suggests_a_wrong_result_is_a_gap() {
-        let errors = Errors::default();
-        errors.count("OSError: timed out");
-        assert_eq!(errors.exception_gap(), None);
-        errors.count("KeyError: 'balance'");
-        assert!(errors.exception_gap().unwrap().detail.contains("balance"));
-        errors.count("AssertionError: overdrawn");
-        assert!(errors.exception_gap().unwrap().detail.contains("overdrawn"));
-    }
 
     #[test]
     fn similar_messages_are_counted_together_and_the_most_frequent_come_first() {

@@ -1,7 +1,7 @@
 //! Which node serves which operation, so that a run can require the same service whenever no fault is active.
 //!
 //! Many systems serve an operation only in one role. A node must therefore serve what it or a peer has served in the role that it
-//! has now. If no roles are known, it may reject an operation that only one peer serves.
+//! has now.
 
 mod keys;
 
@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use crate::recording::{Cause, FAILURES_MIN, Failure, Pending};
 use keys::Keys;
 use splitbrain_drivers::secrets::{Length, truncated};
 
-/// Fewer consecutive failures may be chance.
-pub(crate) const FAILURES_MIN: u64 = 5;
 /// The start of the fault-free period while a fault is active.
 const SUSPENDED: u64 = u64::MAX;
 /// Roles are polled, so a success counts for a role only after this long in it.
@@ -28,20 +27,6 @@ pub(crate) struct Operation {
     pub(crate) name: &'static str,
     /// The index of its read mode, if it is a read.
     pub(crate) read_mode: Option<usize>,
-}
-
-/// What the error of a request shows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Cause {
-    /// The node was not reached, or the outcome is unknown.
-    #[default]
-    Unknown,
-    /// No response arrived in time.
-    Timeout,
-    /// The node rejected the request.
-    Rejection,
-    /// The node aborted it because of another transaction.
-    Conflict,
 }
 
 /// A request that has completed.
@@ -59,64 +44,6 @@ pub(crate) struct Attempt<'a> {
     pub(crate) is_leader: Option<bool>,
     /// The error, unless the node executed the request.
     pub(crate) error: Option<(&'a str, Cause)>,
-}
-
-/// An operation that a node must serve again, and has not yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pending {
-    pub(crate) node: usize,
-    pub(crate) operation: Operation,
-    /// Set if it serves the operation for other keys.
-    pub(crate) key: Option<u64>,
-    /// Since when it has not been served, not counting the time of the faults or of another role.
-    pub(crate) since_ns: u64,
-    /// When the last request that it served was invoked.
-    pub(crate) last_served_ns: Option<u64>,
-    /// The mean interval between its requests.
-    pub(crate) interval_ns: u64,
-    /// How many requests have failed since then.
-    pub(crate) failures: u64,
-    pub(crate) last_failure: Failure,
-    /// The last response that arrived after its timeout, as a phrase.
-    pub(crate) late_response: Option<String>,
-    /// Whether it has succeeded in the second half of the recovery time, but later than its timeout.
-    pub(crate) is_slow: bool,
-    /// If the node has never served it: the peers that do.
-    pub(crate) serving_peers: Vec<usize>,
-    /// Whether the status reports the role of the node.
-    pub(crate) has_role: bool,
-    /// Whether the error could be a regular result: this node serves other operations, and every node returns it.
-    pub(crate) may_be_result: bool,
-    /// Whether a node that refused it at first has taken it over, although the status shows no such change of roles.
-    pub(crate) has_moved: bool,
-}
-
-impl Pending {
-    /// Whether it has been refused for the whole recovery time.
-    pub(crate) fn is_lost(&self, now_ns: u64, recovery_time: Duration) -> bool {
-        let age = |ns: u64| Duration::from_nanos(ns.saturating_sub(self.since_ns));
-        // Clients may have left the node after its first failures.
-        let is_recent = age(self.last_failure.invoked_ns) >= recovery_time / 2;
-        self.failures >= FAILURES_MIN && is_recent && age(now_ns) >= recovery_time
-    }
-}
-
-/// A request that failed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Failure {
-    pub(crate) invoked_ns: u64,
-    pub(crate) duration: Duration,
-    pub(crate) receiver: Option<usize>,
-    pub(crate) error: String,
-    pub(crate) cause: Cause,
-}
-
-impl Failure {
-    /// Whether its repetition after a `pause` could still be in progress. Only a read of a large set outlasts the `timeout`.
-    pub(crate) fn is_recent(&self, now_ns: u64, pause: Duration, timeout: Duration) -> bool {
-        let age = Duration::from_nanos(now_ns.saturating_sub(self.invoked_ns));
-        age <= pause + 2 * timeout.max(self.duration)
-    }
 }
 
 /// A response that arrived after the timeout of its request.
@@ -490,7 +417,8 @@ impl Service {
                 let fails_alike = |it: &&Entry| !it.is_served() || it.last_failure.error == failure.error;
                 let whole = |since_ns: u64| Pending {
                     node,
-                    operation: *operation,
+                    operation: operation.name.to_owned(),
+                    read_mode: operation.read_mode,
                     key: None,
                     since_ns: since_ns.max(entry.role.1),
                     last_served_ns: entry.last_served_ns(),

@@ -10,11 +10,12 @@ use splitbrain_reports::assessment::Finding;
 use super::convergence::Convergence;
 use super::errors::{Errors, Request};
 use super::response::interpret;
-use super::service::{LateResponse, Operation, Pending, Service};
+use super::service::{LateResponse, Operation, Service};
 use super::{Latencies, Pace, Served};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
-use crate::history::{NemesisLog, Pen};
+use crate::history::Pen;
+use crate::recording::{Journal, Pending};
 use crate::workload::Thread;
 use crate::workload::ops::{Op, OpGenerator};
 
@@ -42,7 +43,7 @@ pub struct Load {
     pub(super) flood_rate: OnceLock<Option<u32>>,
     pub(super) convergence: OnceLock<Convergence>,
     /// The faults, if writes avoid their nodes.
-    pub(crate) avoided: OnceLock<Arc<NemesisLog>>,
+    pub(crate) avoided: OnceLock<Arc<Journal>>,
     /// The roles of the nodes, and which of them are in the cluster.
     pub(super) view: OnceLock<Arc<View>>,
 }

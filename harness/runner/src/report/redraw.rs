@@ -13,14 +13,13 @@ use crate::history::read_nemesis;
 use crate::output;
 use crate::store::RunDirectory;
 
-/// Draws `report.html` and the plots from what the run's folder holds. Judges nothing anew.
+/// Renders `report.html` and the plots for these results of a run.
 ///
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
-pub fn redraw(folder: &RunDirectory) -> Result<()> {
+pub fn redraw(folder: &RunDirectory, results: &RunResults) -> Result<()> {
     let test = Test::read(&folder.test_json())?;
     test.workload()?;
-    let results = read_results(folder)?;
     let file = folder.history();
     let shown = results
         .counterexample
@@ -48,13 +47,13 @@ pub fn redraw(folder: &RunDirectory) -> Result<()> {
     };
     let plots = folder.plots();
     fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error))?;
-    write::store_report(folder, &test, &results, &run, &nemesis)
+    write::store_report(folder, &test, results, &run, &nemesis)
 }
 
-/// What a stored run found.
+/// The content of `results.json`.
 ///
 /// # Errors
-/// [`Failure::Input`] if it was never judged, or its results cannot be read.
+/// [`Failure::Input`] if it is missing or invalid.
 pub fn read_results(folder: &RunDirectory) -> Result<RunResults> {
     folder.read_results()
 }

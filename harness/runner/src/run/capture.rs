@@ -3,11 +3,9 @@
 use std::io;
 
 use nix::libc::EAFNOSUPPORT;
-use splitbrain_checker::history::History;
 use splitbrain_nemesis::network::capture::{CapturedSegments, PacketCapture};
-use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
-use super::record::Recorded;
+use crate::assess::Assessed;
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::Clock;
@@ -43,19 +41,16 @@ pub(super) fn note(heard: Option<&io::Result<CapturedSegments>>) -> Option<Strin
 /// If it cannot be written.
 pub(super) fn write(
     folder: &RunDirectory,
-    recorded: &Recorded,
-    faults: &[FaultRecord],
-    nemesis: &[NemesisEvent],
-    history: &History,
+    assessed: &Assessed,
+    packets: Option<&io::Result<CapturedSegments>>,
 ) -> Result<()> {
-    let Recorded {
-        after, file_events, ..
-    } = recorded;
+    let (facts, faults) = (&assessed.run.facts, &assessed.results.faults);
+    let file_events = &facts.teardown.file_events;
     let store = |sights: &Sights| {
         let json = serde_json::to_string(sights).expect("sights are plain data");
         RunDirectory::write(&folder.sights(), format!("{json}\n").as_bytes())
     };
-    let Some(heard) = &recorded.heard else {
+    let Some(heard) = packets else {
         let only_files = Sights {
             version: 1,
             packets: 0,
@@ -70,21 +65,21 @@ pub(super) fn write(
         };
     };
     let nothing = CapturedSegments::default();
-    let load_end_ns = after.load_end_ns;
+    let load_end_ns = facts.load_end_ns.unwrap_or(0);
     let sights = Sights::collect(Observed {
         heard: heard.as_ref().unwrap_or(&nothing),
         faults,
-        nemesis,
-        history,
-        load_ns: (after.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
+        nemesis: &assessed.run.nemesis,
+        history: assessed.run.history(),
+        load_ns: (facts.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
     });
     let mut sights = Sights {
         file_events: file_events.clone(),
         ..sights
     };
-    for (at_ns, title) in &after.suite.satisfied {
+    for (at_ns, title) in &facts.suite.satisfied {
         let fault = faults.iter().rfind(|fault| fault.felt_ns().start <= *at_ns);
-        let at_ms = at_ns.saturating_sub(after.load_start_ns.unwrap_or(u64::MAX)) / 1_000_000;
+        let at_ms = at_ns.saturating_sub(facts.load_start_ns.unwrap_or(u64::MAX)) / 1_000_000;
         sights.add(
             format!("{title} was satisfied"),
             fault.map(|fault| fault.id),

@@ -18,7 +18,7 @@ use super::live::{Stage, TICK};
 use super::preflight::{Exchange, describe};
 use super::start_up::statuses;
 use super::{enter_sandbox, no_sandbox, preflight, record, used};
-use crate::cluster::crashes::{self, Symptoms};
+use crate::cluster::container;
 use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
 use crate::config::options::TestOptions;
@@ -28,6 +28,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
+use crate::recording::{self, Journal, Symptoms};
 use crate::store::{RunDirectory, secrets};
 use crate::workload::{Thread, Workload};
 use crate::{fetch, output};
@@ -109,7 +110,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         .build();
     let runtime = runtime.map_err(|error| host("starting the runtime", &error))?;
     let examined = runtime.block_on(async {
-        let (mut stage, _recorder) = record::stage(test, &folder)?;
+        let (mut stage, _recorder) = record::stage(test, &folder, Journal::create(&folder)?)?;
         let mut interrupted = stage.interrupted.clone();
         let sections = tokio::select! {
             sections = stage.examine(tests) => sections,
@@ -216,12 +217,14 @@ impl<'a> Stage<'a> {
         self.launch(&mut watchers).await?;
         let started = match self.become_ready(&view, &mut watchers).await {
             Ok(true) => Ok(format!("ready after {:.1} s", began.elapsed().as_secs_f64())),
-            Ok(false) => Err(crashes::in_short(&crashes::ended(&self.cluster.deaths()?))),
+            Ok(false) => Err(recording::describe_crashes(&recording::ended(
+                &self.cluster.deaths()?,
+            ))),
             Err(failure) => Err(failure.to_string()),
         };
         let mut cluster = vec![finding("start", started)];
         if cluster[0].result.is_err() {
-            let dead = crashes::ended(&self.cluster.deaths()?).into_iter();
+            let dead = recording::ended(&self.cluster.deaths()?).into_iter();
             let node = dead
                 .chain(
                     Symptoms::of(&self.cluster, &view)
@@ -229,7 +232,11 @@ impl<'a> Stage<'a> {
                         .map(Symptoms::as_unready),
                 )
                 .next();
-            cluster.extend(super::notes::missing_ids(&self.test).map(|note| finding("users", Err(note))));
+            cluster.extend(
+                container::observe(&self.test)
+                    .lacks_ids
+                    .then(|| finding("users", Err(container::MISSING_IDS.to_owned()))),
+            );
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
@@ -244,7 +251,8 @@ impl<'a> Stage<'a> {
             "erased from logs and data when a run ends, unless it is killed or a server has truncated them";
         cluster.extend((!known().is_empty()).then(|| finding("secrets", Ok(secrets.to_owned()))));
         cluster.extend(
-            crate::cluster::container::describe(&self.test)
+            container::observe(&self.test)
+                .description
                 .into_iter()
                 .map(|line| finding("nodes", Ok(line))),
         );

@@ -8,11 +8,11 @@ use std::time::Duration;
 use splitbrain_checker::history::VersionScope;
 use tokio::time::{self, Instant};
 
-use super::live::{AFTERWARDS, Aftermath, SILENT_WAIT, Stage, TICK, ticks};
+use super::live::{AFTERWARDS, Ending, SILENT_WAIT, Stage, TICK, ticks};
 use super::service_wait::ServiceWait;
 use crate::cluster::corrupted::recover_without_corrupted;
 use crate::cluster::nodes::Cluster;
-use crate::cluster::recovery::{Limits, Recovery, recover};
+use crate::cluster::recovery::{Limits, recover};
 use crate::cluster::replicas::LastReads;
 use crate::cluster::restarts::STABLE_AFTER;
 use crate::cluster::view::View;
@@ -22,7 +22,7 @@ use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads::{self, FinalReads};
 use crate::load::propagation::Propagation;
 use crate::load::{Client, Load};
-use crate::verdict::service::Unserved;
+use crate::recording::{self, Event, Recovery, Unserved};
 use crate::workload::Layout;
 
 /// How long the final reads of a fast system may take.
@@ -130,12 +130,12 @@ impl Stage<'_> {
     /// Reads every key at every node after the last write, and compares the replicas.
     pub(super) async fn final_reads(
         &mut self,
-        view: &View,
+        ending: &Ending<'_>,
         mut clients: Vec<Client>,
         keys: FinalKeys,
-        after: &mut Aftermath,
     ) -> Result<()> {
-        let mut interrupted = self.interrupted.clone();
+        let (view, journal, mut interrupted) =
+            (ending.view, Arc::clone(&self.journal), self.interrupted.clone());
         if interrupted.borrow().is_some() {
             return Ok(());
         }
@@ -143,19 +143,16 @@ impl Stage<'_> {
             // Without any client, no final read would be missed.
             if clients.iter().any(|client| client.node() != node.index()) {
                 clients.retain(|client| client.node() != node.index());
-                after.notes.push(format!(
+                journal.record(Event::Note(format!(
                     "{node} stopped serving after its files were corrupted, so the final reads omit it"
-                ));
+                )));
             }
         }
         let (members, has_keys) = (self.members(), !keys.is_empty());
-        let start_up = Duration::from_nanos(
-            after
-                .load_start_ns
-                .unwrap_or(0)
-                .saturating_sub(after.cluster_start_ns),
-        );
-        let recovery_time = self.recovery_limits(start_up).recovery_time.unwrap_or_default();
+        let recovery_time = self
+            .recovery_limits(ending.start_up)
+            .recovery_time
+            .unwrap_or_default();
         let compared = async {
             if let Some(wait) = Propagation::of(&self.test, recovery_time, self.scale.recovery_time) {
                 self.progress.phase(&wait.describe());
@@ -176,7 +173,7 @@ impl Stage<'_> {
             let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
             let FinalReads {
                 registers: reads,
-                problems,
+                mut problems,
                 final_state_ns,
             } = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
             let rest = applied().await;
@@ -186,22 +183,29 @@ impl Stage<'_> {
             let at_rest = rest.filter(|_| counts_all && rest == before);
             // Without a known scope of versions, two correct nodes may return different values for one version.
             let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
-            Ok((
-                view.compared(),
-                (has_keys && is_counted).then_some(LastReads { reads, at_rest }),
-                (problems, final_state_ns),
-            ))
+            let reported = view.compared();
+            journal.record(Event::Replicas(
+                match has_keys && is_counted && reported.compared == 0 {
+                    true => LastReads { reads, at_rest }.compare(),
+                    false => reported,
+                },
+            ));
+            let generator = ending.load.generator();
+            let (unread, blind_spot) = (generator.unread(), generator.blind_spot());
+            // The final reads may have stalled while they waited for these writes.
+            problems.extend(unread.clone().filter(|_| !problems.is_empty()));
+            journal.record(Event::FinalReads(recording::FinalReads {
+                problems,
+                final_state_ns,
+                unread,
+                blind_spot,
+            }));
+            Ok(())
         };
         tokio::select! {
-            compared = compared => {
-                let (reported, last_reads, (problems, final_state_ns)) = compared?;
-                (after.final_reads, after.final_state_ns) = (Some(problems), final_state_ns);
-                after.last_reads = last_reads.filter(|_| reported.compared == 0);
-                after.replicas = reported;
-            }
-            _ = interrupted.wait_for(Option::is_some) => {}
+            result = compared => result,
+            _ = interrupted.wait_for(Option::is_some) => Ok(()),
         }
-        Ok(())
     }
 
     /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
@@ -220,7 +224,7 @@ impl Stage<'_> {
             reads_min: 0,
             convergence: None,
         };
-        let (members, has_crashed) = (self.members(), !self.log.state().crashed.is_empty());
+        let (members, has_crashed) = (self.members(), self.journal.has_crash());
         let reads = async {
             if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
                 return None;

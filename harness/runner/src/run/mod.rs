@@ -1,30 +1,23 @@
-//! One run: a cluster under load and faults, judged and reported.
+//! One run: it records a cluster under load and faults, assesses that recording, and reports the results.
 //!
 //! ```text
-//! resolve ─▶ preflight ─▶ sandbox ─▶ conduct ──────────────▶ tear down ─▶ judge ─▶ write ─▶ summary
-//! options    exit 2, 4    a world     start, load, faults,     kill all     each    files    stdout
-//!                         of its own  heal, drain                           mode
+//! preflight ─▶ sandbox ─▶ record ─▶ run directory ─▶ assess ─▶ summary
 //! ```
 //!
-//! Once the cluster is built, nothing that fails makes the run give up: it goes on to judge what was recorded, and the
-//! failure becomes part of the verdict. A run that cannot begin leaves a `results.json` that says why.
+//! Once the directory exists, an error is recorded like any other observation, and becomes part of the verdict.
 
 pub mod diagnosis;
-mod examine;
 pub mod interrupt;
 pub mod progress;
 
 mod capture;
-mod conclude;
-mod conditions;
+mod early;
 mod ending;
 mod live;
 mod monitor;
-mod notes;
 mod preflight;
 mod record;
 mod rendered;
-mod rules;
 mod service_wait;
 mod set_up;
 mod shown_logs;
@@ -43,8 +36,10 @@ use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError, SubordinateIds};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
-use tokio::runtime;
+use tokio::runtime::{self, Runtime};
 
+use crate::assess::acceleration::{Acceleration, FasterRun};
+use crate::assess::{self, assess};
 use crate::cluster::container;
 use crate::cluster::deployment::Kind;
 use crate::config::test_file::{Test, node_names};
@@ -53,15 +48,13 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::output;
+use crate::recording::{Event, Journal};
 use crate::report::junit::Junit;
 use crate::store::limits::Limits;
 use crate::store::system_files;
 use crate::store::{self, RunDirectory};
 use crate::utc::Utc;
-use crate::verdict::acceleration::{Acceleration, FasterRun};
-use crate::verdict::decision::add_late_errors;
-use conclude::conclude;
-use record::record;
+use record::Ended;
 pub use traced::resume;
 
 /// The variables with which curl, Go, Python and gRPC select a proxy.
@@ -295,42 +288,73 @@ fn inside(
 ) -> Result<Exit> {
     log_to(&folder.log())?;
     warn_of_gaps(test);
-    // Threads beyond the clients' own work do not help: the nodes need the processors.
+    // More threads would not help the clients, and the nodes need the CPUs. The runtime also listens for signals during the check.
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
+    let (ended, mut errors) = record_run(test, folder, faster_run, &runtime)?;
+    let mut assessed = assess(folder)?;
+    let packets = ended.as_ref().ok().and_then(|it| it.packets.as_ref());
+    errors.extend(
+        capture::write(folder, &assessed, packets)
+            .err()
+            .map(|it| it.to_string()),
+    );
+    let (errors, results) = (assessed.store(folder, errors), &assessed.results);
+    // Without a cluster, the error says everything, unless the results carry the finding of a faster run.
+    let ended = ended.inspect_err(|_| match reporting {
+        Some(reporting) if faster_run.is_some() => _ = reporting.report(results, folder),
+        Some(reporting) => _ = reporting.junit.map(|junit| junit.write(results)),
+        None => {}
+    })?;
+    let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(results, folder)));
+    for error in &errors {
+        output::note(&format!("error: {error}"));
+    }
+    // A signal may have come during the check. A violation outranks it.
+    let signal = *ended.interrupts.borrow();
+    Ok(exit.worst(signal.unwrap_or(Exit::Pass)))
+}
+
+/// Executes the run, and completes its record. Also returns the error if that cannot be written.
+fn record_run(
+    test: &Test,
+    folder: &RunDirectory,
+    faster_run: Option<&FasterRun>,
+    runtime: &Runtime,
+) -> Result<(Result<Ended>, Vec<String>)> {
+    let journal = Journal::create(folder)?;
+    journal.record(Event::Began(record::setting(test, folder, faster_run)));
     let exempt = test.spec().map_or(0, |file| file.group_nodes(false));
     let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
     let limits = Limits::from_environment()?.enforce(folder, &logged)?;
-    let recorded = shown_logs::show_during(test, folder, || {
-        runtime.block_on(record(test, folder, faster_run.is_some()))
+    let ended = shown_logs::show_during(test, folder, || {
+        runtime.block_on(record::record(test, folder, &journal, faster_run.is_some()))
     });
-    let dropped = limits.finish();
-    let recorded = recorded.inspect_err(|failure| {
-        // There is nothing to judge; the files still say why. Ignore a second failure.
-        let _ = store::secrets::erase(folder);
-        let results = store::secrets::masked_results(abandoned(test, failure, faster_run));
-        let _ = crate::report::write::store_results(folder, &results);
-        match reporting {
-            // The results carry the finding of the faster run.
-            Some(reporting) if faster_run.is_some() => _ = reporting.report(&results, folder),
-            Some(reporting) => _ = reporting.junit.map(|junit| junit.write(&results)),
-            None => {}
-        }
-    })?;
-    let interrupted = recorded.after.interrupted;
-    let adapted = recorded.after.adapted.as_ref();
-    let earlier = (faster_run, dropped.into_iter().collect());
-    let (results, unwritten) = conclude(adapted.unwrap_or(test), folder, &recorded, earlier)?;
-    let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(&results, folder)));
-    for failure in &unwritten {
-        output::note(&format!("error: {failure}"));
+    journal.record_all(
+        ended
+            .as_ref()
+            .err()
+            .map(|failure| Event::Error(failure.to_string())),
+    );
+    if let Err(error) = store::secrets::erase(folder) {
+        journal.record_error(format!(
+            "secrets cannot be removed from the run's files: {error}; delete the run"
+        ));
     }
-    // A signal may have come while the run was judged. A violation that was found all the same outranks it.
-    let interrupted = interrupted.or(*recorded.interrupts.borrow());
-    Ok(exit.worst(interrupted.unwrap_or(Exit::Pass)))
+    journal.record_all(limits.finish().into_iter().map(Event::Note));
+    if let Ok(Ended { test, .. }) = &ended
+        && !test.is_driverless()
+    {
+        output::note("checking the history");
+        let check = test
+            .has_own_workload()
+            .then(|| assess::check_with_program(test, folder, &journal.facts()));
+        journal.record_all(check.flatten().map(Event::ModelCheck));
+    }
+    Ok((ended, Vec::from_iter(journal.finish())))
 }
 
 /// What `--json` prints: the results, and where all else of the run is.
@@ -355,17 +379,6 @@ pub fn exit(verdict: RunVerdict) -> Exit {
     }
 }
 
-/// The results of a run that could not begin.
-fn abandoned(test: &Test, failure: &Failure, faster_run: Option<&FasterRun>) -> RunResults {
-    let mut results = conclude::initial_results(test);
-    let version =
-        (test.system().ok()).and_then(|system| fetch::version_output(system, test.program()).ok()?);
-    results.build = crate::build::current(test, version.as_deref()).ok();
-    faster_run.inspect(|run| run.carry_over(&mut results.assessment));
-    add_late_errors(&mut results, &[failure.to_string()]);
-    results
-}
-
 /// Says which nodes have no client of some read mode.
 fn warn_of_gaps(test: &Test) {
     let layout = test.layout();
@@ -388,36 +401,4 @@ fn log_to(path: &Path) -> Result<()> {
     // There may be a subscriber already, in a test; the log is then its business.
     let _ = log.try_init();
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_reports::assessment::Finding;
-
-    use super::*;
-    use crate::config::configure;
-    use crate::config::options::TestOptions;
-
-    #[test]
-    fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
-        let test = configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap();
-        let (directory, mut results) = (tempfile::tempdir().unwrap(), conclude::initial_results(&test));
-        results
-            .assessment
-            .findings
-            .push(Finding::crash("n1", None, "n1 panicked"));
-        std::fs::write(directory.path().join("test.json"), test.to_json()).unwrap();
-        std::fs::write(
-            directory.path().join("results.json"),
-            serde_json::to_string(&results).unwrap(),
-        )
-        .unwrap();
-        let faster_run = serde_json::json!({
-            "directory": directory.path(), "reason": "", "acceleration": {"speed": 2, "cpus": 1, "delay_ms": 0},
-        });
-        let faster_run = serde_json::from_value(faster_run).unwrap();
-        let repetition = abandoned(&test, &Failure::host("no network"), Some(&faster_run)).assessment;
-        assert_eq!(Vec::from_iter(repetition.runs()), [directory.path()]);
-        assert_eq!(repetition.errors, ["no network"]);
-    }
 }

@@ -19,8 +19,8 @@ use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::faults::actions::ACTION_TIMEOUT;
 use crate::faults::nemesis::Nemesis;
-use crate::history::NemesisLog;
 use crate::load::Load;
+use crate::recording::{Event, Journal};
 
 /// How long the load may exceed its time limit for late faults, such as a membership change that waits for a quorum.
 const LATE_FAULTS: Duration = Duration::from_secs(10);
@@ -35,7 +35,7 @@ pub(super) enum Ended {
 impl Stage<'_> {
     /// Whether different digests of one version end the load.
     pub(super) fn has_diverged(&self, view: &View) -> bool {
-        self.early.is_active() && view.compared().difference.is_some()
+        self.early.is_active() && !view.compared().mismatches.is_empty()
     }
 
     /// Whether a source of load ends the run.
@@ -45,15 +45,25 @@ impl Stage<'_> {
             .try_fold(false, |ends, source| Ok(source.poll(self)? || ends))
     }
 
-    /// Whether more load would show nothing. The conclusion reports the cause.
+    /// Whether more load would show nothing. The rules report the cause.
     fn is_over(&self, view: &View, load: &Load, nemesis: &Nemesis) -> Result<bool> {
         let stops_at_crash =
             self.test.stop_on_violation && self.early.is_active() && Profile::of(self.system).stops_at_crash;
+        // Until then, the conductor reports the crashes.
+        let crashes = nemesis
+            .is_finished()
+            .then(|| self.cluster.deaths())
+            .transpose()?
+            .unwrap_or_default();
+        let has_no_node = crashes.len() >= self.cluster.addrs().len();
+        crashes
+            .into_iter()
+            .for_each(|crash| self.journal.record_crash(crash));
         Ok(self.has_diverged(view)
-            || stops_at_crash && !self.log.state().crashed.is_empty()
+            || stops_at_crash && self.journal.has_crash()
             || nemesis.has_failed()
             || load.malformed.get().is_some()
-            || nemesis.is_finished() && self.cluster.deaths()?.len() >= self.cluster.addrs().len())
+            || has_no_node)
     }
 
     /// Returns when the load and the faults are complete, or after a signal, a finding or an error.
@@ -67,7 +77,8 @@ impl Stage<'_> {
     ) -> Result<Ended> {
         let started = Instant::now();
         let unwatched = self.cluster.processes().with_unwatched_processes();
-        self.log.state().unwatched = unwatched;
+        self.journal
+            .record_all((!unwatched.is_empty()).then_some(Event::Unwatched(unwatched)));
         let era = self.system.properties().era;
         let mut interrupted = self.interrupted.clone();
         let mut ticks = ticks();
@@ -80,7 +91,7 @@ impl Stage<'_> {
             if faults_ended.is_none() && nemesis.is_finished() {
                 faults_ended = Some(started.elapsed());
             }
-            let (adapted, postponed) = self.log.timeline();
+            let (adapted, postponed) = self.journal.timeline();
             if let Some(adapted) = adapted.filter(|adapted| *adapted != time_limit) {
                 time_limit = adapted;
                 self.progress.phase(&format!(
@@ -97,6 +108,7 @@ impl Stage<'_> {
                 () = self.early.violation() => return Ok(Ended::Otherwise),
                 () = time::sleep_until(started + time_limit), if started.elapsed() < time_limit => {}
                 now = ticks.tick() => {
+                    self.record_findings(view, load);
                     let tally = self.pen.tally();
                     // The first tick is immediate, which would give an infinite rate.
                     let seconds = now.duration_since(tick_before).max(TICK).as_secs_f64();
@@ -112,19 +124,19 @@ impl Stage<'_> {
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),
                         era,
-                        faults: active_faults(&self.log, changes),
+                        faults: active_faults(&self.journal, changes),
                     });
                     (ok_before, tick_before) = (tally.ok, now);
                     // A fault is logged only when its injection is complete, and may silence the nodes before that.
                     let is_silent = view.is_silent();
-                    if !load.events.get().is_some_and(Events::is_injecting) && self.log.faults().is_empty() {
+                    if !load.events.get().is_some_and(Events::is_injecting) && self.journal.facts().faults.is_empty() {
                         view.fell_silent.store(is_silent, Ordering::Relaxed);
                     }
                     let cannot_change = changes.is_some_and(|it| it.error().is_some());
                     // A crashed node is not restarted, so a change that needs it never completes.
                     let is_blocked = elapsed >= time_limit
                         && changes.is_some_and(Engine::is_replacing_servers)
-                        && !self.log.state().crashed.is_empty();
+                        && self.journal.has_crash();
                     if self.end_of_load.as_ref().is_some_and(|file| file.exists()) {
                         nemesis.drain();
                         if nemesis.is_finished() && !changes.is_some_and(Engine::is_replacing_servers) {
@@ -140,9 +152,9 @@ impl Stage<'_> {
     }
 }
 
-/// The faults for the status line. The log has a membership fault only once its change is complete.
-fn active_faults(log: &NemesisLog, changes: Option<&Engine>) -> Vec<String> {
-    let mut faults = log.active();
+/// The faults for the status line. The journal has a membership fault only once its change is complete.
+fn active_faults(journal: &Journal, changes: Option<&Engine>) -> Vec<String> {
+    let mut faults = journal.active();
     let is_changing = changes.is_some_and(Engine::is_replacing_servers);
     if is_changing
         && !faults

@@ -15,6 +15,7 @@ use super::live::Stage;
 use crate::cluster::view::View;
 use crate::config::catalog;
 use crate::output;
+use crate::recording::Event;
 use crate::workload::Weights;
 
 /// A key that no workload uses, and that fits into a signed integer of 32 bits.
@@ -140,6 +141,8 @@ impl Stage<'_> {
             Ok(false) => {
                 output::note("note: the system has no cas, so the workload omits it");
                 self.test.to_mut().mix.weights.cas = 0;
+                self.journal.record(Event::NoCas);
+                self.journal.record_test(&self.test);
                 Ok(())
             }
             Err(End::Misfit(sentence)) => Err((Some(SystemError::MalformedResponse), sentence)),

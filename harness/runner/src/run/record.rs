@@ -1,89 +1,90 @@
-//! Starts the cluster, runs the load and the faults, and stops everything again.
+//! Starts the cluster, runs the load and the faults, and stops everything again. All that the rules need is recorded.
 
 use std::borrow::Cow;
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use splitbrain_consensus::NodeId;
-use splitbrain_nemesis::data::CorruptedFile;
-use splitbrain_nemesis::events::FileEvent;
+use splitbrain_drivers::secrets::{is_plain, known};
 use splitbrain_nemesis::network::capture::CapturedSegments;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::process::{RecordedExit, UnexpectedExit};
-use splitbrain_reports::build::Build;
+use tokio::sync::watch;
 
-use super::live::{Aftermath, Stage};
+use super::early::Early;
+use super::live::Stage;
 use super::progress::Progress;
 use super::{capture, interrupt};
+use crate::assess::acceleration::FasterRun;
 use crate::cluster::deployment::Kind;
+use crate::cluster::membership::orders;
 use crate::cluster::nodes::Cluster;
-use crate::cluster::supervisor;
+use crate::cluster::{clocks, container, supervisor};
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::fetch;
-use crate::history::{Clock, Encoding, NemesisLog, Recorder, Tally};
+use crate::history::{Clock, Encoding, Recorder};
 use crate::logs::capture::Capture;
-use crate::output;
+use crate::recording::{self, CorruptedFile, Event, Journal, Setting, Teardown};
 use crate::store::limits::Limits;
-use crate::store::{RunDirectory, secrets};
+use crate::store::{RunDirectory, system_files};
 use crate::suite::Suite;
-use crate::verdict::corruption;
-use crate::verdict::early::Early;
+use crate::{fetch, output};
 
-/// What the live part leaves, beside the files.
-pub(super) struct Recorded {
-    pub(super) after: Aftermath,
-    pub(super) tally: Tally,
-    pub(super) log: Arc<NemesisLog>,
-    pub(super) deaths: Vec<UnexpectedExit>,
-    /// The exits that were not crashes.
-    pub(super) exits: Vec<RecordedExit>,
-    /// The names of the nodes that ran with corrupted files.
-    pub(super) corrupted: Vec<String>,
-    pub(super) corrupted_files: Vec<(Node, CorruptedFile)>,
-    /// The faults that may remain in an existing cluster, and how to heal them.
-    pub(super) unhealed: Option<String>,
-    /// What the nodes said to each other, if somebody was to listen.
-    pub(super) heard: Option<std::io::Result<CapturedSegments>>,
-    /// Their file operations, likewise.
-    pub(super) file_events: Vec<FileEvent>,
-    pub(super) has_abandoned_schedule: bool,
-    pub(super) teardown: Duration,
-    /// Which version of the system ran, if its program says so.
-    pub(super) version: Option<String>,
-    pub(super) build: Build,
-    pub(super) interrupts: tokio::sync::watch::Receiver<Option<Exit>>,
+/// What the live step returns besides its record. No rule sees it.
+pub(super) struct Ended {
+    /// The test as it was adapted to the system, with the program of its workload.
+    pub(super) test: Test,
+    /// The packets between the nodes, if `--coverage` requested them.
+    pub(super) packets: Option<io::Result<CapturedSegments>>,
+    pub(super) interrupts: watch::Receiver<Option<Exit>>,
 }
 
-/// Creates the logs and the cluster of a run, without starting anything.
-pub(super) fn stage<'a>(test: &'a Test, folder: &RunDirectory) -> Result<(Stage<'a>, Recorder)> {
+/// What the rules need to know of this host. `faster_run` is the run that this one repeats.
+pub(super) fn setting(test: &Test, folder: &RunDirectory, faster_run: Option<&FasterRun>) -> Setting {
+    let text = |path: io::Result<PathBuf>| path.unwrap_or_default().display().to_string();
+    // Building the cluster reports an invalid group.
+    let groups = test.sample_groups().unwrap_or_default().into_iter();
+    Setting {
+        directory: text(std::path::absolute(folder.path())),
+        store: text(test.store.canonicalize()),
+        cpus: std::thread::available_parallelism().map_or(1, usize::from),
+        containers: container::observe(test),
+        failover_groups: groups.filter(|it| it.fails_over).map(|it| it.name).collect(),
+        repetition: faster_run.map(FasterRun::repetition),
+    }
+}
+
+/// Creates the history and the cluster of a run, without starting anything.
+pub(super) fn stage<'a>(
+    test: &'a Test,
+    folder: &RunDirectory,
+    journal: Arc<Journal>,
+) -> Result<(Stage<'a>, Recorder)> {
     let kind = Kind::of(test);
     let interrupted = interrupt::listen_in_run(!kind.is_sandboxed)
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
     let system = test.system()?;
-    let cannot_write = |path: &Path, error: std::io::Error| Failure::not_writable(path, &error);
+    let cannot_write = |path: &Path, error: io::Error| Failure::not_writable(path, &error);
     let encoding = match test.ops() {
         None => Encoding::Native(test.versions()?),
         Some(_) => Encoding::Json,
     };
     let recorder = Recorder::create(&folder.history(), &test.header(), encoding, Clock::start());
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
-    let log =
-        NemesisLog::create(&folder.nemesis()).map_err(|error| cannot_write(&folder.nemesis(), error))?;
     let (cluster, quiet) = (Arc::new((kind.build)(test, system, folder)?), Arc::default());
     let stage = Stage {
         test: Cow::Borrowed(test),
         system,
         scale: TimeScale::of(test)?,
-        suite: Suite::start(test, &cluster, &log, &quiet, recorder.pen().clock())?,
+        suite: Suite::start(test, &cluster, &journal, &quiet, recorder.pen().clock())?,
         quiet,
         cluster,
         pen: recorder.pen(),
         early: Early::start(test, recorder.pen())?,
-        log,
+        journal,
         interrupted,
         progress: Progress::start(),
         client_errors: None,
@@ -95,101 +96,115 @@ pub(super) fn stage<'a>(test: &'a Test, folder: &RunDirectory) -> Result<(Stage<
 
 /// Starts the cluster, executes the run, and stops the cluster. A run that `is_repetition` of a faster one is never
 /// shortened, because it must confirm that one's finding.
-pub(super) async fn record(test: &Test, folder: &RunDirectory, is_repetition: bool) -> Result<Recorded> {
-    let (mut stage, recorder) = stage(test, folder)?;
+pub(super) async fn record(
+    test: &Test,
+    folder: &RunDirectory,
+    journal: &Arc<Journal>,
+    is_repetition: bool,
+) -> Result<Ended> {
+    let staged = stage(test, folder, Arc::clone(journal));
+    // Campaigns need the build also if its cluster cannot be built.
+    let identified = record_build(test, journal);
+    let (mut stage, recorder) = staged?;
+    identified?;
     stage.end_of_load = (!is_repetition).then(|| RunDirectory::end_of_load(&test.store));
-    let (system, clock) = (stage.system, stage.pen.clock());
-    let (cluster, log, interrupts) = (
+    let (cluster, clock, interrupts) = (
         Arc::clone(&stage.cluster),
-        Arc::clone(&stage.log),
+        stage.pen.clock(),
         stage.interrupted.clone(),
     );
-    let version_output = fetch::version_output(system, test.program())?;
-    let version = fetch::checked_version(system, version_output.as_deref())?;
-    let build = crate::build::current(test, version_output.as_deref())?;
     let logs = capture_logs(folder, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
-    let ear = capture::begin(test, clock);
-    let watcher = system
-        .spec()
-        .filter(|file| !file.command.is_empty() && test.maelstrom().is_none())
-        .map(|_| cluster.watch_closely())
-        .transpose()?;
-    let mut after = stage.execute().await;
+    let packets = capture::begin(test, clock);
+    let has_wrapper =
+        stage.system.spec().is_some_and(|file| !file.command.is_empty()) && test.maelstrom().is_none();
+    let watcher = has_wrapper.then(|| cluster.watch_closely()).transpose()?;
+    let test = stage.execute().await;
     drop(watcher);
-    after.notes.extend(
-        cluster
-            .all_nodes()
-            .iter()
-            .flat_map(|node| supervisor::notes(NodeId(node.0))),
-    );
-    after.notes.extend(cluster.deployment.note());
-    after.notes.extend(cluster.driver().program_failures());
-    // The teardown may read these files too.
-    let corrupted_files = cluster.corrupted_files();
-    after.notes.extend(corruption::file_notes(&corrupted_files));
-    let heard = ear.map(capture::end);
-    let tally = recorder_tally(recorder, &mut after);
-    // From here on, times and limits are real.
-    splitbrain_clock::decelerate();
-    let teardown = Instant::now();
-    let (deaths, killed) = cluster.deployment.stop(&cluster);
-    let teardown = teardown.elapsed();
-    if let Err(error) = logs.finish() {
-        after.notes.push(format!(
-            "the event log is incomplete: {error}; the output of the nodes is in nodes/"
-        ));
+    let packets = packets.map(capture::end);
+    let notes = cluster
+        .all_nodes()
+        .into_iter()
+        .flat_map(|node| supervisor::notes(NodeId(node.0)));
+    let notes = notes
+        .chain(cluster.deployment.note())
+        .chain(cluster.driver().program_failures());
+    journal.record_all(notes.chain(capture::note(packets.as_ref())).map(Event::Note));
+    match recorder.finish() {
+        Ok(tally) => journal.record(Event::HistoryClosed(tally)),
+        Err(error) => journal.record_error(format!("the history cannot be written: {error}")),
     }
-    if let Some(node) = cluster.out_of_space() {
-        after.is_out_of_space = true;
-
-        after.troubles.push(format!(
-            "{node} filled its fault-injecting disk of 4 GiB or a million files, on which the holes of sparse files count; write less, or make the server preallocate or map less"
-        ));
-    }
-    let unhealed = match killed.and_then(|()| cluster.keep_data()) {
-        Err(failure) if !cluster.kind.is_sandboxed => {
-            output::note(&format!("error: {failure}"));
-            // The other errors usually repeat this one, and would bury its command.
-            after.notes.append(&mut after.troubles);
-            after.troubles = vec![failure.to_string().replace("\n  ", "; ")];
-            after.troubles.first().cloned()
-        }
-        ended => {
-            after
-                .troubles
-                .extend(ended.err().map(|failure| failure.to_string()));
-            None
-        }
-    };
-    if let Err(error) = secrets::erase(folder) {
-        after.troubles.push(format!(
-            "secrets cannot be removed from the run's files: {error}; delete the run"
-        ));
-    }
-    after.troubles.extend(
-        log.failure()
-            .map(|error| format!("nemesis.jsonl cannot be written: {error}")),
-    );
-    let mut corrupted = cluster.all_nodes();
-    corrupted.retain(|node| cluster.is_corrupted(*node));
-    Ok(Recorded {
-        corrupted: corrupted.iter().map(ToString::to_string).collect(),
-        corrupted_files,
-        after,
-        tally,
-        log,
-        deaths,
-        exits: cluster.exits(),
-        unhealed,
-        heard,
-        file_events: cluster.network().events().recorded_files(),
-        has_abandoned_schedule: cluster.network().events().has_abandoned_schedule(),
-        teardown,
-        version,
-        build,
+    tear_down(&test, &cluster, logs, journal);
+    Ok(Ended {
+        test,
+        packets,
         interrupts,
     })
+}
+
+fn record_build(test: &Test, journal: &Journal) -> Result<()> {
+    let system = test.system()?;
+    let output = fetch::version_output(system, test.program())?;
+    journal.record(Event::Build(crate::build::current(test, output.as_deref())?));
+    journal.record_all(fetch::checked_version(system, output.as_deref())?.map(Event::Version));
+    Ok(())
+}
+
+fn tear_down(test: &Test, cluster: &Cluster, logs: Capture, journal: &Journal) {
+    // The teardown may read these files too.
+    let corrupted_files = cluster.corrupted_files();
+    // From here on, times and limits are real.
+    splitbrain_clock::decelerate();
+    let began = Instant::now();
+    let (crashes, killed) = cluster.deployment.stop(cluster);
+    let duration = began.elapsed();
+    if let Err(error) = logs.finish() {
+        journal.record(Event::Note(format!(
+            "the event log is incomplete: {error}; the output of the nodes is in nodes/"
+        )));
+    }
+    let (ended, has_started) = (
+        recording::ended(&crashes),
+        journal.facts().load_start_ns.is_some(),
+    );
+    let corrupted = cluster
+        .all_nodes()
+        .into_iter()
+        .filter(|node| cluster.is_corrupted(*node));
+    let corrupted_file = |(node, file): (Node, splitbrain_nemesis::data::CorruptedFile)| CorruptedFile {
+        node,
+        path: file.path.display().to_string(),
+        variant: file.variant.to_owned(),
+        was_read: file.was_read,
+    };
+    journal.record(Event::Teardown(Teardown {
+        duration: Some(duration),
+        exits: cluster.exits(),
+        hints: crashes
+            .iter()
+            .filter_map(|it| orders::hint(NodeId(it.node.0)))
+            .collect(),
+        crashes,
+        missing_files: (!has_started)
+            .then(|| system_files::start_error(test, &Vec::from_iter(&ended)))
+            .flatten(),
+        corrupted: corrupted.map(|node| node.to_string()).collect(),
+        corrupted_files: corrupted_files.into_iter().map(corrupted_file).collect(),
+        file_events: cluster.network().events().recorded_files(),
+        out_of_space: cluster.out_of_space(),
+        has_abandoned_schedule: cluster.network().events().has_abandoned_schedule(),
+        clock_bypass: clocks::bypassed(),
+        without_io_uring: clocks::without_io_uring(),
+        has_plain_secret: known().iter().any(|it| is_plain(it)),
+    }));
+    match killed.and_then(|()| cluster.keep_data()) {
+        Ok(()) => {}
+        Err(failure) if cluster.kind.is_sandboxed => journal.record_error(failure),
+        Err(failure) => {
+            output::note(&format!("error: {failure}"));
+            journal.record(Event::Unhealed(failure.to_string().replace("\n  ", "; ")));
+        }
+    }
 }
 
 fn capture_logs(folder: &RunDirectory, cluster: &Cluster, clock: Clock) -> Result<Capture> {
@@ -205,14 +220,4 @@ fn capture_logs(folder: &RunDirectory, cluster: &Cluster, clock: Clock) -> Resul
     }
     Capture::start(folder, &nodes, &files, clock, Limits::from_environment()?.log)
         .map_err(|error| crate::failure::host("starting to capture the logs", &error))
-}
-
-fn recorder_tally(recorder: Recorder, after: &mut Aftermath) -> Tally {
-    let pen = recorder.pen();
-    recorder.finish().unwrap_or_else(|error| {
-        after
-            .troubles
-            .push(format!("the history cannot be written: {error}"));
-        pen.tally()
-    })
 }

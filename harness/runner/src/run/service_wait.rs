@@ -11,13 +11,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::nodes::Cluster;
 use crate::cluster::overload::Overload;
-use crate::cluster::recovery::Recovery;
 use crate::cluster::view::View;
-use crate::history::NemesisLog;
 use crate::load::Load;
-use crate::load::service::Pending;
-use crate::verdict::disk_errors;
-use crate::verdict::service::Unserved;
+use crate::recording::{Event, Journal, Pending, Recovery, Unserved};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long an operation is awaited that no client requests, beyond the timeouts of a request in flight.
@@ -36,7 +32,7 @@ pub(super) struct ServiceWait<'a> {
     pub(super) view: &'a View,
     pub(super) load: &'a Load,
     pub(super) cluster: &'a Cluster,
-    pub(super) log: &'a NemesisLog,
+    pub(super) journal: &'a Journal,
     pub(super) op_timeout: Duration,
     /// Whether the system must serve while a corrupted minority does not.
     pub(super) has_majority_quorums: bool,
@@ -68,6 +64,12 @@ impl ServiceWait<'_> {
                 unserved
                     .pending
                     .retain(|it| it.is_lost(unserved.now_ns, recovery_time));
+                // The end of the load records the final state of the outage, unless the run is killed.
+                let is_new = outage
+                    .as_ref()
+                    .is_none_or(|known| unserved.is_certain() && !known.is_certain());
+                self.journal
+                    .record_all(is_new.then(|| Event::Service(Some(unserved.clone()))));
                 *outage = outage
                     .take()
                     .into_iter()
@@ -132,7 +134,7 @@ impl ServiceWait<'_> {
             recovery_time,
             overload: Ok(0.0),
             exemption: self.exemption(recovery),
-            caveat: disk_errors::restart_caveat(&self.log.state().effects),
+            caveat: self.journal.facts().restart_caveat(),
         }
     }
 

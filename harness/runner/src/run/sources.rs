@@ -6,12 +6,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio::time::{Instant, sleep};
 
-use super::live::{Aftermath, Ending, SILENT_WAIT, Stage};
-use crate::cluster::recovery::Recovery;
+use super::live::{Ending, SILENT_WAIT, Stage};
 use crate::failure::{Failure, Result, host};
 use crate::load::clients::Clients;
 use crate::load::final_keys::FinalKeys;
 use crate::load::{Client, Load, read_cost};
+use crate::recording::{Event, Recovery};
 use crate::suite::{Step, Suite};
 
 const POLL: Duration = Duration::from_millis(20);
@@ -33,12 +33,7 @@ pub(super) trait Source {
     }
 
     /// Examines the final state of the cluster.
-    async fn verify(
-        &mut self,
-        stage: &mut Stage<'_>,
-        ending: &Ending<'_>,
-        after: &mut Aftermath,
-    ) -> Result<()>;
+    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()>;
 }
 
 pub(super) type Sources = Vec<Box<dyn Source>>;
@@ -97,14 +92,9 @@ impl Source for TestCommands {
         Ok(stage.suite.as_ref().is_some_and(ends))
     }
 
-    async fn verify(
-        &mut self,
-        stage: &mut Stage<'_>,
-        ending: &Ending<'_>,
-        after: &mut Aftermath,
-    ) -> Result<()> {
+    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()> {
         // A cluster that has not recovered is what these commands are meant to find.
-        if ending.needs_evidence(after) && after.recovery.is_some() {
+        if ending.needs_evidence() && stage.journal.facts().recovery.is_some() {
             stage.suite_step(Step::Last, "the last test commands").await?;
         }
         Ok(())
@@ -143,45 +133,36 @@ impl Source for DriverClients {
         drained.map(|()| self.stopped = Some(clients))
     }
 
-    async fn verify(
-        &mut self,
-        stage: &mut Stage<'_>,
-        ending: &Ending<'_>,
-        after: &mut Aftermath,
-    ) -> Result<()> {
+    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()> {
         let Some(mut clients) = self.stopped.take() else {
             return Ok(());
         };
         let (view, load, test) = (ending.view, ending.load, &stage.test);
         clients.retain(|client| !view.is_outside(client.node()));
-        if ending.needs_evidence(after) && after.recovery == Some(Recovery::default()) {
+        if ending.needs_evidence() && stage.journal.facts().recovery == Some(Recovery::default()) {
             if test.read_cost.is_some() {
                 stage.progress.phase("measuring the cost of reads");
                 let mut interrupted = stage.interrupted.clone();
                 tokio::select! {
                     costs = read_cost::measure(test, &stage.cluster, view, &mut clients) => {
-                        after.read_costs = costs.map_err(|error| host("measuring the cost of reads", &error))?;
+                        let costs = costs.map_err(|error| host("measuring the cost of reads", &error))?;
+                        stage.journal.record(Event::ReadCosts(costs));
                     }
                     _ = interrupted.wait_for(Option::is_some) => return Ok(()),
                 }
             }
             let keys = FinalKeys::new(&**load.generator(), test.all_nodes().len(), &test.read_modes);
-            let result = stage.final_reads(view, clients, keys, after).await;
-            after.unread = load.generator().unread();
-            // The final reads may have stalled while they waited for these writes.
-            if let Some(missing) = after.final_reads.as_mut().filter(|missing| !missing.is_empty()) {
-                missing.extend(after.unread.clone());
-            }
-            return result;
+            return stage.final_reads(ending, clients, keys).await;
         }
-        if after.broken.is_some()
-            && ending.is_healed(after)
+        let has_stopped_early = stage.journal.facts().early_stop.is_some();
+        if has_stopped_early
+            && ending.is_healed()
             && test.ops().is_none()
             && let Some(error) = stage.read_after_violation(view, clients, load).await
         {
-            after
-                .notes
-                .push(format!("the reads after the violation failed: {error}"));
+            stage.journal.record(Event::Note(format!(
+                "the reads after the violation failed: {error}"
+            )));
         }
         Ok(())
     }

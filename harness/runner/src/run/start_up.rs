@@ -11,13 +11,13 @@ use splitbrain_systems::{NodeAddrs, System};
 use tokio::task::JoinSet;
 use tokio::time;
 
-use super::live::{Aftermath, SILENT_WAIT, Stage, ticks};
-use crate::cluster::crashes::Symptoms;
+use super::live::{SILENT_WAIT, Stage, ticks};
 use crate::cluster::maelstrom;
 use crate::cluster::nodes::{Cluster, node_of};
 use crate::cluster::view::{View, Watched, ask, watch};
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::recording::{Event, Symptoms};
 use crate::suite::Step;
 
 /// The least time limit of the status request that explains a failed start.
@@ -27,21 +27,19 @@ pub(super) const REJECTION_LIMIT: Duration = Duration::from_secs(10);
 
 impl Stage<'_> {
     /// Starts the nodes and waits until they can serve. Returns `false` if a node crashed or a signal came first.
-    pub(super) async fn start(
-        &mut self,
-        view: &Arc<View>,
-        watchers: &mut JoinSet<()>,
-        after: &mut Aftermath,
-    ) -> Result<bool> {
+    pub(super) async fn start(&mut self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Result<bool> {
         self.launch(watchers).await?;
         let ready = self.become_ready(view, watchers).await;
-        if !ready.inspect_err(|_| after.system_error = self.start_error(view))? {
+        if !ready.inspect_err(|_| {
+            self.journal
+                .record_all(self.start_error(view).map(Event::StartFailed))
+        })? {
             return Ok(false);
         }
-        let mut interrupted = self.interrupted.clone();
+        let (journal, mut interrupted) = (Arc::clone(&self.journal), self.interrupted.clone());
         tokio::select! {
             (tried, _) = self.try_requests(view, false) => tried.map(|()| true).map_err(|(error, sentence)| {
-                after.system_error = error;
+                journal.record_all(error.map(Event::StartFailed));
                 Failure::host(sentence)
             }),
             _ = interrupted.wait_for(Option::is_some) => Ok(false),
@@ -137,7 +135,7 @@ impl Stage<'_> {
                 driver: group.driver,
                 view: Arc::clone(&roles.view),
                 index,
-                log: Some(Arc::clone(&self.log)),
+                journal: Some(Arc::clone(&self.journal)),
             });
         }
         spawn(Watched {
@@ -145,7 +143,7 @@ impl Stage<'_> {
             driver: cluster.with_clients().contains(&at).then(|| cluster.driver()),
             view: Arc::clone(view),
             index: node.index(),
-            log: group.is_none().then(|| Arc::clone(&self.log)),
+            journal: group.is_none().then(|| Arc::clone(&self.journal)),
         });
     }
 

@@ -15,6 +15,7 @@ use splitbrain_nemesis::sandbox::Entered;
 use splitbrain_reports::results::RunVerdict;
 
 use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
+use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::profile::Profile;
 use crate::config::secrets::Secrets;
@@ -26,7 +27,6 @@ use crate::fetch::image;
 use crate::output;
 use crate::report::redraw;
 use crate::store::RunDirectory;
-use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// The secrets of the resumed run. Unlike its arguments and its directory, this file is private to the sandbox.
 const SECRETS: &str = "/run/secrets.json";

@@ -83,6 +83,12 @@ impl RunDirectory {
         self.path.join("nemesis.jsonl")
     }
 
+    /// The other observations from which the verdict is derived. Runs up to release 0.2.0 have none.
+    #[must_use]
+    pub fn record(&self) -> PathBuf {
+        self.path.join("record.jsonl")
+    }
+
     /// An empty file that exists while the run waits for its cluster to recover.
     #[must_use]
     pub fn recovering(&self) -> PathBuf {
@@ -118,9 +124,9 @@ impl RunDirectory {
         let path = self.results();
         let text = fs::read_to_string(&path).map_err(|error| {
             Failure::Input(format!(
-                "{}: {error}; the run was never checked: `splitbrain check --read-mode MODE {}` checks its history",
+                "{}: {error}; `splitbrain report {}` recreates it",
                 path.display(),
-                self.history().display()
+                self.path.display()
             ))
         })?;
         RunResults::from_json(&text).map_err(|error| {

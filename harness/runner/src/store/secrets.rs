@@ -11,7 +11,6 @@ use std::path::Path;
 use memchr::memmem;
 use serde_json::Value;
 use splitbrain_drivers::secrets::{MASK, is_plain, known, redact};
-use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::RunResults;
 
 use super::{RunDirectory, system_files};
@@ -45,14 +44,7 @@ fn overwrite_run(run: &RunDirectory, secrets: &[String]) -> io::Result<()> {
             overwrite(&path, secrets)?;
         }
     }
-    if !run.nemesis().exists() {
-        return masked;
-    }
-    let mut faults = String::new();
-    for line in fs::read_to_string(run.nemesis())?.lines() {
-        faults += &(masked_document(serde_json::from_str(line)?).to_string() + "\n");
-    }
-    fs::write(run.nemesis(), faults).and(masked)
+    masked
 }
 
 /// The results without secrets. They quote commands and logs.
@@ -71,21 +63,15 @@ pub(crate) fn masked_results(results: RunResults) -> RunResults {
 
 /// A document without secrets.
 pub(crate) fn masked_document(value: Value) -> Value {
-    masked(value, Content::Unknown, &known())
+    match &known()[..] {
+        [] => value,
+        secrets => masked(value, Content::Unknown, secrets),
+    }
 }
 
 /// A value as the history stores it. A result may quote a server's error, and that may quote a secret.
 pub(crate) fn masked_data(value: Value) -> Value {
     masked(value, Content::Data, &known())
-}
-
-/// The limit of a workload program that could return a secret that is not masked.
-pub(crate) fn short_secret_limit() -> Option<Limit> {
-    known().iter().any(|it| is_plain(it)).then(|| {
-        let detail =
-            "a secret that is a short word or number is not masked in the workload's results".to_owned();
-        Limit::of_configuration("short-secret", detail, Some("use a longer one".to_owned()))
-    })
 }
 
 /// What the strings of a value are.

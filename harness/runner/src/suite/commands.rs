@@ -181,7 +181,7 @@ impl<'a> Executor<'a> {
 
     /// Decides about the failures on nodes with faults. Must be called when no fault is being injected.
     pub(super) fn resolve_suspects(&mut self) {
-        let faults = self.context.log.faults();
+        let faults = self.context.journal.faults();
         for Suspect {
             name,
             node,

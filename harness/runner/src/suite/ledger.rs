@@ -8,6 +8,7 @@ use splitbrain_reports::assertions::{Assertion, Status, Violation};
 use splitbrain_reports::assessment::{Finding, FindingKind};
 
 use crate::output::normalized;
+use crate::recording::SuiteOutcome;
 
 pub(super) const COMMAND: &str = "command";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
@@ -25,37 +26,13 @@ fn limited(name: &str) -> String {
     truncated(name, Length::Chars(NAME_CHARS_MAX), "")
 }
 
-/// The results of a suite.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Outcome {
-    pub(crate) assertions: Vec<Assertion>,
-    /// A copy of a forbidden pattern for each further line that differs from the earlier ones in more than numbers.
-    pub(crate) other_lines: Vec<Assertion>,
-    /// An unconfirmed finding for each pattern with too many such lines. It keeps a campaign from passing although all
-    /// reported lines are known.
-    pub(crate) dropped_lines: Vec<Finding>,
-    /// When each `sometimes` or `reachable` assertion first held, and its title.
-    pub(crate) satisfied: Vec<(u64, String)>,
-    /// Why the suite may have missed a violation, a sentence each.
-    pub(crate) doubts: Vec<String>,
-    pub(crate) notes: Vec<String>,
-    /// Why it could not be executed.
-    pub(crate) error: Option<String>,
-    /// Whether all its steps were taken.
-    pub(crate) is_complete: bool,
-    /// Whether it has commands, and all of them run before the faults.
-    pub(crate) only_precedes_faults: bool,
-    /// Whether a command was running while a fault was active; `None` if no command is meant to.
-    pub(crate) overlapped_faults: Option<bool>,
-}
-
 #[derive(Default)]
 pub(super) struct Ledger {
     /// The index of each assertion, by its kind and its ID.
     indexes: BTreeMap<String, usize>,
     /// The distinct lines that each forbidden pattern has matched.
     lines: BTreeMap<String, BTreeSet<String>>,
-    pub(super) outcome: Outcome,
+    pub(super) outcome: SuiteOutcome,
     pub(super) has_setup_signal: bool,
     pub(super) has_violation: bool,
     /// Why a failure from now on need not be the system's fault, which makes it a doubt.

@@ -13,14 +13,15 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 
-pub(crate) use ledger::{ALWAYS, FORBIDDEN_LOG, Outcome};
+pub(crate) use ledger::{ALWAYS, FORBIDDEN_LOG};
 
 use crate::cluster::nodes::Cluster;
 use crate::config::suite::Settings;
 use crate::config::test_file::Test;
 use crate::failure::{Result, host};
 use crate::faults::quiet::Quiet;
-use crate::history::{Clock, NemesisLog};
+use crate::history::Clock;
+use crate::recording::{Journal, SuiteOutcome};
 
 /// The steps of a suite, in order. Any of them can be skipped by ending it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +50,7 @@ struct Signals {
 /// A suite in progress.
 pub(crate) struct Suite {
     signals: Arc<Signals>,
-    thread: Option<JoinHandle<Outcome>>,
+    thread: Option<JoinHandle<SuiteOutcome>>,
 }
 
 impl Suite {
@@ -57,7 +58,7 @@ impl Suite {
     pub(crate) fn start(
         test: &Test,
         cluster: &Arc<Cluster>,
-        log: &Arc<NemesisLog>,
+        journal: &Arc<Journal>,
         quiet: &Arc<Quiet>,
         clock: Clock,
     ) -> Result<Option<Self>> {
@@ -69,7 +70,7 @@ impl Suite {
             settings,
             signals: Arc::clone(&signals),
             cluster: Arc::clone(cluster),
-            log: Arc::clone(log),
+            journal: Arc::clone(journal),
             quiet: Arc::clone(quiet),
             clock,
         };
@@ -101,11 +102,11 @@ impl Suite {
     }
 
     /// Kills the remaining commands. Must be called while the nodes still run, or commands would fail for that reason.
-    pub(crate) fn end(mut self) -> Outcome {
+    pub(crate) fn end(mut self) -> SuiteOutcome {
         self.order(Step::End);
-        let panicked = || Outcome {
+        let panicked = || SuiteOutcome {
             error: Some("the test suite panicked".to_owned()),
-            ..Outcome::default()
+            ..SuiteOutcome::default()
         };
         self.thread
             .take()
@@ -125,7 +126,7 @@ struct Context {
     settings: Settings,
     signals: Arc<Signals>,
     cluster: Arc<Cluster>,
-    log: Arc<NemesisLog>,
+    journal: Arc<Journal>,
     quiet: Arc<Quiet>,
     clock: Clock,
 }

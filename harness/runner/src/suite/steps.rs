@@ -14,10 +14,11 @@ use splitbrain_systems::Phase;
 use super::commands::Executor;
 use super::ledger::{COMMAND, FORBIDDEN_LOG};
 use super::selection::{Role, TestCommand, other_templates, pick, select};
-use super::{Context, Outcome, Step};
+use super::{Context, Step};
 use crate::cluster::sdk;
 use crate::cluster::supervisor::{self, REPEAT_DELAY};
 use crate::output::plural;
+use crate::recording::{Event, SuiteOutcome};
 use crate::workload::Random;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -52,7 +53,7 @@ struct Steps<'a> {
 }
 
 /// Takes the steps as they are ordered.
-pub(super) fn run(context: &Context) -> Outcome {
+pub(super) fn run(context: &Context) -> SuiteOutcome {
     let declared = context.cluster.tests().iter();
     let mut steps = Steps {
         context,
@@ -115,15 +116,20 @@ impl Steps<'_> {
             // The run may have ended since the last tick.
             self.tick()?;
             take(self)?;
-            self.context
-                .signals
-                .has_violation
-                .store(self.executor.ledger.has_violation, Ordering::SeqCst);
+            self.publish_violation();
             self.context.signals.completed.store(step as u8, Ordering::SeqCst);
         }
         self.executor.ledger.outcome.is_complete = true;
         loop {
             self.tick()?;
+        }
+    }
+
+    /// The first violation is recorded at once, because the run may be killed before the suite ends.
+    fn publish_violation(&self) {
+        let (ledger, context) = (&self.executor.ledger, self.context);
+        if ledger.has_violation && !context.signals.has_violation.swap(true, Ordering::SeqCst) {
+            context.journal.record(Event::Suite(ledger.outcome.clone()));
         }
     }
 
@@ -134,10 +140,7 @@ impl Steps<'_> {
     fn tick(&mut self) -> Result {
         thread::sleep(TICK);
         self.executor.poll(false)?;
-        self.context
-            .signals
-            .has_violation
-            .store(self.executor.ledger.has_violation, Ordering::SeqCst);
+        self.publish_violation();
         if self.is_ordered(Step::End) {
             Err(Stop::Ordered)
         } else {
@@ -316,7 +319,7 @@ impl Steps<'_> {
                     }
                 }
             }
-            has_overlapped |= !self.executor.running.is_empty() && self.context.log.has_active_fault();
+            has_overlapped |= !self.executor.running.is_empty() && self.context.journal.has_active_fault();
             self.tick()?;
         }
         self.load_time = began.elapsed();

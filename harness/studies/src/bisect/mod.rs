@@ -19,12 +19,12 @@ use self::git::{Repository, Worktree};
 use self::report::Report;
 use self::search::Search;
 use self::tester::{Observed, Tester};
+use crate::assess::stored;
 use crate::bugs::choose_bug;
 use crate::executor::Batches;
 use crate::executor::status::Status;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::report::redraw::read_results;
 use crate::store::{RunDirectory, new_entry};
 use crate::test_file::Test;
 use crate::units::Span;
@@ -78,7 +78,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         ));
     }
     let run = RunDirectory::open(&options.run)?;
-    let found = choose_bug(&read_results(&run)?, options.bug.as_deref())?;
+    let found = choose_bug(&stored::completed(&run)?, options.bug.as_deref())?;
     let bug = Bug::new(&found);
     let stored = Test::read(&run.test_json())?;
     check_system(&stored)?;

@@ -18,11 +18,12 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, FaultReco
 use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
 
+use crate::assess;
 use crate::executor::parse_json;
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::report::cause;
-use crate::report::redraw::{read_results, redraw};
+use crate::report::redraw::redraw;
 use crate::repro::Attempt;
 use crate::store::RunDirectory;
 use crate::system_files::{self, StoredFile};
@@ -65,7 +66,7 @@ fn masked_test(directory: &RunDirectory) -> Result<Test> {
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
 pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
-    let (test, results) = (masked_test(directory)?, read_results(directory)?);
+    let (test, results) = (masked_test(directory)?, assess::stored::completed(directory)?);
     let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
     let claim = violated().find(|claim| Some(&claim.read_mode) == mode);
@@ -79,7 +80,7 @@ pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
     let stored = system_files::stored(directory, test.secrets());
     // The explanation is derived from the other files.
     if !directory.cause().exists()
-        && let Err(failure) = redraw(directory)
+        && let Err(failure) = redraw(directory, &results)
     {
         output::note(&format!("note: the report has no sequence of events: {failure}"));
     }

@@ -8,8 +8,8 @@ use splitbrain_reports::assessment::{Finding, FindingKind, Gap, MissedWrites};
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::{Checks, Faults};
+use crate::assess::names::{FAULTS_REACHED_SYSTEM, SCOPES_REACHED};
 use crate::blame::is_of_updates;
-use crate::verdict::evidence::{FAULTS_REACHED_SYSTEM, SCOPES_REACHED};
 
 /// What a bug does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

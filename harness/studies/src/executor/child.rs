@@ -15,6 +15,7 @@ use splitbrain_reports::results::RunResults;
 use tokio::process::Child;
 use tokio::sync::watch;
 
+use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -23,7 +24,6 @@ use crate::fetch::{ALLOW_UNPINNED, CACHE};
 use crate::rerun;
 use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
 use crate::test_file::Test;
-use crate::verdict::acceleration::{Acceleration, FasterRun};
 
 /// How many lines of a failed child's output an error quotes.
 const LINES_QUOTED: usize = 5;

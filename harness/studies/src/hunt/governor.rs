@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::throttle::RATE_MIN;
 use super::trial::Trial;
+use crate::assess::acceleration::Acceleration;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
 use crate::failure::Result;
-use crate::verdict::acceleration::Acceleration;
 
 /// The speed of the first runs. The first one measures the failover time, which a starved run would distort.
 const FIRST_SPEED: u32 = 5;

@@ -3,8 +3,8 @@ use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::results::{Condition, RunVerdict};
 
 use super::*;
+use crate::assess::names::{FINAL_READS, HISTORY_CHECKED, RECOVERED, SERVICE_RESUMED, TARGETS_RUNNING};
 use crate::samples;
-use crate::verdict::evidence::{FINAL_READS, HISTORY_CHECKED, RECOVERED, SERVICE_RESUMED, TARGETS_RUNNING};
 
 fn merge(runs: &[RunResults]) -> Merged {
     let mut merged = Merged::default();

@@ -46,7 +46,7 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shr
     store_results(&run, &results)?;
     let json = serde_json::to_string_pretty(&shrunk).expect("a record is plain data") + "\n";
     RunDirectory::write(&folder.join(RECORD), json.as_bytes())?;
-    if let Err(failure) = redraw(&run) {
+    if let Err(failure) = redraw(&run, &results) {
         // The page is only another form of what is kept.
         output::note(&format!("error: {failure}"));
     }

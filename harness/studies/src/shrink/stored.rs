@@ -9,15 +9,15 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 use super::bug::is_lost_service;
 use super::setup::Setup;
 use super::target::Target;
+use crate::assess::acceleration::depends_on_time;
+use crate::assess::stored;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
 use crate::failure::{Failure, Result};
-use crate::report::redraw::read_results;
 use crate::schedule_file;
 use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 use crate::time_scale::TimeScale;
-use crate::verdict::acceleration::depends_on_time;
 
 /// A stored run that broke a claim.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ impl Stored {
         }
         let folder = RunDirectory::open(path)?;
         let test = Test::read(&folder.test_json())?;
-        let results = read_results(&folder)?;
+        let results = stored::completed(&folder)?;
         failed(&folder, &results)?;
         let as_played = as_played(&folder, &test)?;
         let path = folder.path().canonicalize();

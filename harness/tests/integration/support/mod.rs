@@ -3,6 +3,7 @@
 #![allow(unreachable_pub, reason = "a module of a test binary")]
 
 pub mod markdown;
+mod reassess;
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -123,8 +124,17 @@ pub fn concurrently<T: Sync>(threads: usize, items: &[T], test: impl Fn(&T) + Sy
     });
 }
 
-/// A temporary working directory for commands. Runs are stored in its `store`.
+/// A temporary working directory for commands. Runs are stored in its `store`. At its end, they must be
+/// reproducible from their recordings.
 pub struct Workspace(pub TempDir);
+
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        if !thread::panicking() {
+            reassess::assert_reproducible(self.0.path());
+        }
+    }
+}
 
 impl Workspace {
     pub fn new() -> Self {

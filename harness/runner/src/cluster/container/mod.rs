@@ -16,13 +16,34 @@ mod volumes;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_nemesis::node::Node;
+use splitbrain_systems::SystemSpec;
 
 use super::readiness::Timing;
+use crate::config::test_file::Test;
+use crate::recording::Containers;
 pub(super) use enter::{Entered, enter};
 pub(super) use prepare::{DATA, connect, prepare};
-pub(crate) use prepare::{describe, host_paths, provide, shares_volumes, without_volumes};
-pub(crate) use user::has_all_ids;
+pub(crate) use prepare::{host_paths, provide};
 pub(super) use volumes::save;
+
+/// A likely cause if a container fails in a sandbox without subordinate IDs.
+pub(crate) const MISSING_IDS: &str = "hint: without subordinate IDs, an entrypoint cannot chown files or switch users; set `user` to the user that it switches to, or \
+     see `splitbrain doctor`";
+
+/// What the images and volumes of a test imply. The images must have been provided.
+pub(crate) fn observe(test: &Test) -> Containers {
+    let (without_volumes, has_no_volume) = prepare::without_volumes(test);
+    let mut with_shared_volumes = Node::range(test.all_nodes().len() as u16);
+    with_shared_volumes.retain(|node| prepare::shares_volumes(test, node.index()));
+    Containers {
+        description: prepare::describe(test),
+        lacks_ids: test.spec().is_some_and(SystemSpec::has_containers) && !user::has_all_ids(),
+        without_volumes,
+        has_no_volume,
+        with_shared_volumes,
+    }
+}
 
 /// The file in a node's state directory that holds its [`Runtime`].
 fn runtime_file(is_upgraded: bool) -> &'static str {

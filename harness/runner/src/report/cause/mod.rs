@@ -15,13 +15,13 @@ use splitbrain_reports::assessment::{Finding, FindingKind};
 use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
 use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
+use crate::check::elections;
 use crate::config::test_file::Test;
 use crate::logs::excerpt::{self, Focus};
 use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
 use crate::store::RunDirectory;
-use crate::verdict::elections;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How many operations, faults and leader changes are listed.

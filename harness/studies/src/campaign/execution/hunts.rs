@@ -10,6 +10,7 @@ use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
 
 use super::builds::Target;
 use super::tracker::{BUILD_CHANGED, Interruption, Tracker};
+use crate::assess::names::INTERRUPTED;
 use crate::bugs::Checks;
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::hunts::HUNT_MIN;
@@ -24,7 +25,6 @@ use crate::failure::{Failure, Result};
 use crate::hunt::untested::UNTESTED_FAULTS;
 use crate::store::RunDirectory;
 use crate::units::Span;
-use crate::verdict::decision::INTERRUPTED;
 use crate::{hunt, output};
 
 /// After a new bug, a hunt leaves half of its time for the investigation, but not more than this.

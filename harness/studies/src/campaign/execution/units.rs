@@ -425,7 +425,7 @@ fn is_shutdown(results: &RunResults) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::verdict::decision::INTERRUPTED;
+    use crate::assess::names::INTERRUPTED;
 
     #[test]
     fn only_a_complete_run_or_a_violation_is_adopted() {

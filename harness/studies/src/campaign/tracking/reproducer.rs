@@ -10,6 +10,7 @@ use splitbrain_reports::assessment::{ClosedBy, Gap};
 use splitbrain_reports::migrate;
 use splitbrain_reports::results::RunResults;
 
+use crate::assess::names::FAULTS_REACHED_SYSTEM;
 use crate::bugs::FailureRate;
 use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::{Unit, sha256};
@@ -19,7 +20,6 @@ use crate::shrink::expected_load;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
-use crate::verdict::evidence::FAULTS_REACHED_SYSTEM;
 use crate::{rerun, schedule_file};
 
 /// The options that say where a run's files are, and not what it tests.

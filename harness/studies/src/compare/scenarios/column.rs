@@ -12,11 +12,11 @@ use super::plan::Group;
 use crate::check::RunHistory;
 use crate::compare::child_run::ChildRun;
 
+use crate::assess::names::TRIGGERS_FIRED;
 use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
-use crate::verdict::evidence::TRIGGERS_FIRED;
 
 /// One column of the matrix.
 pub(in crate::compare) struct Column {

@@ -217,7 +217,7 @@ fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Pat
     let (run, test) = update_paths(directory, None)?;
     results.command.clone_from(&test.command);
     store_results(&run, &results)?;
-    if let Err(failure) = redraw(&run) {
+    if let Err(failure) = redraw(&run, &results) {
         // The report can be regenerated from the stored results.
         output::note(&format!("error: {failure}"));
     }

@@ -9,6 +9,7 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
 use super::{REFUSED_MAX, Search, TRIED, has_seed};
+use crate::assess::names::{FAILOVER, LOAD_COMPLETED};
 use crate::bugs::Checks;
 use crate::executor::capacity::children_cpu_seconds;
 use crate::executor::child::last_lines;
@@ -17,7 +18,6 @@ use crate::executor::stalls::has_worked;
 use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::verdict::evidence::{FAILOVER, LOAD_COMPLETED};
 
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;

@@ -1,0 +1,252 @@
+//! Reads the history of a run and checks its claims: as a whole, in parts if it is long, or not at all if memory is short.
+
+use std::io::BufRead as _;
+use std::time::{Duration, Instant};
+
+use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
+use splitbrain_checker::lost_writes::{Lost, lost};
+use splitbrain_checker::versions::Ordered;
+use splitbrain_reports::results::{FaultRecord, OpCounts};
+
+use super::rules::served::count_quiet_ops;
+use crate::check::anomaly_names::claims_the_newest;
+use crate::check::availability::Served;
+use crate::check::claims::{Checked, check_claims};
+use crate::check::long::Long;
+use crate::check::{JudgeOptions, RunHistory, memory, run_history, sessions};
+use crate::config::test_file::Test;
+use crate::failure::Result;
+use crate::history::{Tally, seconds_between};
+use crate::recording::{Facts, ModelCheck};
+use crate::report::write::count_ops;
+use crate::store::RunDirectory;
+
+/// What the history of a run shows.
+#[derive(Default)]
+pub(super) struct Examined {
+    /// The history, or a sample of it.
+    pub(super) run: RunHistory<'static>,
+    pub(super) checked: Checked,
+    pub(super) check_time: Duration,
+    pub(super) load_seconds: f64,
+    /// When the load ended, or its last invocation if the run did not get that far. `None` if it never began.
+    pub(super) load_end_ns: Option<u64>,
+    pub(super) counts: OpCounts,
+    pub(super) served: Served,
+    /// See [`count_quiet_ops`].
+    pub(super) quiet_ops: [u64; 2],
+    /// The number of events in the file.
+    pub(super) events: u64,
+    /// Why not all of the history was checked.
+    pub(super) shortage: Option<String>,
+    versions: Option<VersionScope>,
+    /// The acknowledged writes of registers that were lost, if they were counted in parts.
+    lost: Option<Lost>,
+    last_invocation_ns: u64,
+}
+
+/// Examines the history. Problems with its file are added to `errors`.
+pub(super) fn examine(
+    test: &Test,
+    directory: &RunDirectory,
+    facts: &Facts,
+    errors: &mut Vec<String>,
+) -> Result<Examined> {
+    let mut examined = Examined {
+        run: RunHistory::of_registers(History {
+            nodes: test.all_nodes(),
+            read_modes: test.read_mode_names(),
+            ..History::default()
+        }),
+        checked: Checked::empty(test),
+        events: count_events(test, directory),
+        versions: test.versions()?,
+        ..Examined::default()
+    };
+    (examined.served.unsent, examined.served.has_standbys) = (facts.load.unsent as usize, facts.has_standbys);
+    if examined.events > 0 {
+        errors.extend(examined.check(test, directory, facts).err());
+    }
+    examined.complete(test, facts);
+    Ok(examined)
+}
+
+/// The number of complete events in the history of a run. It is 0 if the file cannot be read.
+pub(super) fn count_events(test: &Test, directory: &RunDirectory) -> u64 {
+    let Ok((mut input, _)) = run_history::open(&directory.history()) else {
+        return 0;
+    };
+    let mut lines = 0;
+    while let Ok(bytes @ [_, ..]) = input.fill_buf() {
+        let length = bytes.len();
+        lines += memchr::memchr_iter(b'\n', bytes).count() as u64;
+        input.consume(length);
+    }
+    // Only a history of registers has a header.
+    lines.saturating_sub(test.ops().is_none().into())
+}
+
+/// Checks the history with the model program of `test`. It is `None` if the history is empty or unreadable, which [`examine`] reports.
+pub(crate) fn check_with_program(test: &Test, directory: &RunDirectory, facts: &Facts) -> Option<ModelCheck> {
+    let run = RunHistory::read(test, &directory.history()).ok()?;
+    let checked = (!run.history.ops.is_empty()).then(|| check_claims(test, &run, &limits(test, facts)))?;
+    Some(
+        checked
+            .map(|it| (it.claims, it.counterexample))
+            .map_err(|failure| failure.to_string()),
+    )
+}
+
+fn limits(test: &Test, facts: &Facts) -> JudgeOptions {
+    let final_state_ns = facts.final_reads.as_ref().and_then(|it| it.final_state_ns);
+    JudgeOptions::of_run(test.check_time_limit).with_load_end(facts.load_end_ns, final_state_ns)
+}
+
+fn unchecked(error: impl std::fmt::Display) -> String {
+    format!("the history cannot be checked: {error}")
+}
+
+impl Examined {
+    fn check(
+        &mut self,
+        test: &Test,
+        directory: &RunDirectory,
+        facts: &Facts,
+    ) -> std::result::Result<(), String> {
+        let (file, faults) = (
+            directory.history(),
+            Vec::from_iter(facts.faults.values().cloned()),
+        );
+        let load_end_ns = facts.load_end_ns.unwrap_or(u64::MAX);
+        if let Some(long) = Long::for_run(test, &file, self.events.div_ceil(2)) {
+            let started = Instant::now();
+            let outcome = long.check(&limits(test, facts), load_end_ns, &mut |part| {
+                self.count(part, load_end_ns, &faults);
+                self.count_lost_writes(test, part);
+            });
+            let outcome = outcome.map_err(unchecked)?;
+            self.shortage = match outcome.is_out_of_memory() {
+                true => Some(out_of_memory(directory)),
+                false => outcome.gap,
+            };
+            (self.run, self.checked, self.check_time) = (outcome.run, outcome.checked, started.elapsed());
+            return Ok(());
+        }
+        let run = match RunHistory::read(test, &file) {
+            Ok(run) => run,
+            Err(error) => {
+                let shortage = too_long(&error, directory);
+                self.shortage =
+                    Some(shortage.ok_or_else(|| format!("the history cannot be read back: {error}"))?);
+                return Ok(());
+            }
+        };
+        self.count(&run.history, load_end_ns, &faults);
+        self.run = run;
+        let started = Instant::now();
+        self.checked = match facts.model_check.clone() {
+            Some(recorded) => recorded
+                .map(|(claims, counterexample)| Checked {
+                    claims,
+                    counterexample,
+                })
+                .map_err(unchecked)?,
+            None => check_claims(test, &self.run, &limits(test, facts)).map_err(unchecked)?,
+        };
+        self.check_time = started.elapsed();
+        Ok(())
+    }
+
+    fn count(&mut self, part: &History, load_end_ns: u64, faults: &[FaultRecord]) {
+        self.served.count(part, load_end_ns, faults);
+        // `complete` divides by the duration of the load, which may not be known yet.
+        count_ops(&mut self.counts, part, 1.0, load_end_ns);
+        let [before, after] = count_quiet_ops(part, faults);
+        self.quiet_ops = [self.quiet_ops[0] + before, self.quiet_ops[1] + after];
+        self.last_invocation_ns = part
+            .ops
+            .iter()
+            .map(|op| op.invoked_ns)
+            .fold(self.last_invocation_ns, u64::max);
+    }
+
+    fn count_lost_writes(&mut self, test: &Test, part: &History) {
+        if test.ops().is_none() {
+            let (more, all) = (
+                self.find_lost_writes(test, part),
+                self.lost.get_or_insert_default(),
+            );
+            all.lost += more.lost;
+            all.first_ns = all.first_ns.into_iter().chain(more.first_ns).min();
+        }
+    }
+
+    fn complete(&mut self, test: &Test, facts: &Facts) {
+        if let Some(start_ns) = facts.load_start_ns {
+            let end_ns = facts.load_end_ns.unwrap_or(self.last_invocation_ns.max(start_ns));
+            (self.load_end_ns, self.load_seconds) = (Some(end_ns), seconds_between(start_ns, end_ns));
+        }
+        self.counts.ok_per_second = match self.load_seconds > 0.0 {
+            true => self.counts.ok_per_second / self.load_seconds,
+            false => 0.0,
+        };
+        let claims = &mut self.checked.claims;
+        for (claim, latency) in claims.iter_mut().zip(&facts.load.read_latencies) {
+            claim.read_latency_ms = latency.clone();
+        }
+        sessions::qualify(claims, test);
+        if self.shortage.is_none() {
+            return;
+        }
+        if self.run.history.ops.is_empty() {
+            claims
+                .iter_mut()
+                .for_each(|claim| memory::SHORTAGE.clone_into(&mut claim.reason));
+        }
+        if let Some(Tally {
+            invoked, ok, fail, ..
+        }) = facts.tally
+        {
+            let counts = &mut self.counts;
+            (counts.total, counts.ok, counts.fail, counts.info) = (invoked, ok, fail, invoked - ok - fail);
+        }
+    }
+
+    /// Whether the run had clients, and their whole history was read.
+    pub(super) fn covers_clients(&self, test: &Test) -> bool {
+        !test.is_driverless() && self.shortage.is_none()
+    }
+
+    /// The acknowledged writes of registers that were lost.
+    pub(super) fn lost_writes(&self, test: &Test) -> Lost {
+        self.lost
+            .clone()
+            .unwrap_or_else(|| self.find_lost_writes(test, &self.run.history))
+    }
+
+    fn find_lost_writes(&self, test: &Test, history: &History) -> Lost {
+        let Ordered {
+            history, versions, ..
+        } = Ordered::new(history, self.versions, test.has_exact_versions());
+        let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
+        lost(&history, versions.unwrap_or(VersionScope::None), is_witness)
+    }
+}
+
+/// The reason for the verdict, if `error` says that the history is too long to be read.
+fn too_long(error: &ReadError, directory: &RunDirectory) -> Option<String> {
+    if matches!(error.problem, Problem::FileTooLong) {
+        return Some(format!(
+            "the history is larger than the 2 GiB that can be checked; the history is kept in {}. Lower --time-limit or --rate",
+            directory.history().display()
+        ));
+    }
+    memory::is_shortage(error).then(|| out_of_memory(directory))
+}
+
+fn out_of_memory(directory: &RunDirectory) -> String {
+    format!(
+        "there is not enough memory to check the claims; the history is kept in {}. Run `splitbrain check` on the run directory with more memory, or lower --time-limit or --rate",
+        directory.history().display()
+    )
+}

@@ -1,0 +1,278 @@
+//! The sentences that accompany the verdict of a run.
+
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_reports::assessment::FindingKind;
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
+use splitbrain_systems::Clocks;
+
+use super::acceleration::Acceleration;
+use super::names::UNDECIDED;
+use super::rules::{corruption_read, served};
+use super::{Recording, actions, exits};
+use crate::cluster::container::MISSING_IDS;
+use crate::cluster::host_load::CPU_WAIT_MAX;
+use crate::config::test_file::Test;
+use crate::history::seconds_between;
+use crate::recording::Symptoms;
+use crate::report::messages::Summary;
+use crate::report::scenario::describe_faults;
+use crate::workload::ops::OWN_RULE;
+
+/// Sets the hints, the statistics, and the notes, which include both.
+pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {
+    let (test, facts) = (&run.test, &run.facts);
+    results.hints = hints(run)
+        .into_iter()
+        .chain(faketime_hint(test, results))
+        .collect();
+    results.statistics = statistics(run);
+    let mut all = results.statistics.clone();
+    all.extend(notes(run, &results.hints));
+    all.extend(exits::notes(&facts.teardown.exits));
+    all.extend(acceleration.map(|it| it.note(results.load_seconds)));
+    all.extend(describe_faults(results, &test.schedule).map(|it| format!("events: {it}")));
+    if results.verdict == RunVerdict::Unknown && !results.interrupted {
+        all.extend(facts.symptoms.iter().filter_map(Symptoms::exit));
+        if results
+            .assessment
+            .gaps
+            .first()
+            .is_some_and(|gap| gap.name == UNDECIDED)
+        {
+            all.push("hint: if the check reached a limit, raise --check-time-limit, or lower --rate or --concurrency".to_owned());
+        }
+    }
+    all.extend(run.messages.iter().flat_map(Summary::notes));
+    all.extend(facts.setting.repetition.iter().map(|it| {
+        format!(
+            "this repeats the faster run {}, whose result was: {}",
+            it.directory.display(),
+            it.reason
+        )
+    }));
+    results.notes = all;
+}
+
+/// A likely cause if a node with libfaketime failed before any fault. The library breaks `time.sleep` of Python 3.11, for example.
+fn faketime_hint(test: &Test, results: &RunResults) -> Option<String> {
+    let is_preloaded = test.system().ok()?.properties().clocks == Clocks::Preload
+        && test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks)
+        && !test.skews_virtual_clocks();
+    let hint = "hint: a node failed before the first fault, and libfaketime breaks some programs; remove `libfaketime` \
+                from the system file, or omit the clock faults";
+    (is_preloaded && has_failed_before_faults(results)).then(|| hint.to_owned())
+}
+
+fn has_failed_before_faults(results: &RunResults) -> bool {
+    let first_ns = results.faults.iter().map(|it| it.start_ns).min();
+    let is_early =
+        |time_ns: Option<u64>| first_ns.is_none_or(|first_ns| time_ns.is_some_and(|ns| ns < first_ns));
+    let mut findings = results.assessment.findings.iter();
+    results.system_error == Some(SystemError::NoStart)
+        || findings.any(|it| it.kind == FindingKind::Crash && is_early(it.time_ns))
+}
+
+/// The notes that help to diagnose a node that failed.
+fn hints(run: &Recording) -> Vec<String> {
+    let (test, facts) = (&run.test, &run.facts);
+    let has_failed = !facts.crashes.is_empty() || facts.load_start_ns.is_none();
+    let mut hints = facts.setting.containers.description.clone();
+    hints.extend((has_failed && facts.setting.containers.lacks_ids).then(|| MISSING_IDS.to_owned()));
+    let mut last_lines = facts.crashes.iter().flat_map(|death| &death.last_lines);
+    if last_lines.any(|line| line.to_ascii_lowercase().contains("address already in use")) {
+        hints.push("hint: Splitbrain uses UDP ports 7701-7709 on each node; if the server needs one of them, give it another port".to_owned());
+    }
+    // A write at a follower takes two round trips.
+    let is_slow = 4 * test.delay() >= test.op_timeout.0;
+    let latency = test.latency.filter(|_| is_slow || facts.load_start_ns.is_none());
+    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", test.op_timeout)));
+    hints.extend_from_slice(&facts.teardown.hints);
+    // A node that never started needs a correction, unless its file expects it to retry.
+    let retries = test
+        .spec()
+        .is_some_and(|file| file.processes.iter().any(|it| it.restart));
+    if facts.load_start_ns.is_some() || retries {
+        hints.extend(exits::declaration_hint(test, &facts.crashes));
+    }
+    hints
+}
+
+/// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
+fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
+    let requests =
+        served::is_too_slow(unsent, due).then(|| format!("{unsent} of {due} requests were never sent"));
+    match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
+        (requests, true) => Some(format!(
+            "warning: the clients waited for a CPU for most of the load{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
+            requests.map_or_else(String::new, |requests| format!(" and {requests}"))
+        )),
+        (requests, false) => Some(format!(
+            "warning: {}, because no client was free; raise --concurrency, or lower {lower}",
+            requests?
+        )),
+    }
+}
+
+/// The notes that only describe the load and its timing.
+fn statistics(run: &Recording) -> Vec<String> {
+    let (test, facts, examined, mut notes) = (&run.test, &run.facts, &run.examined, Vec::new());
+    let (nodes_compared, postponed) = (facts.replicas.compared, facts.postponed);
+    if examined.covers_clients(test) {
+        notes.push(served::describe_quiet_ops(
+            examined.counts.ok,
+            examined.quiet_ops,
+            &run.faults,
+        ));
+    }
+    if examined.shortage.is_none() && !examined.run.history.origin.is_empty() {
+        notes.push(match test.ops() {
+            None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them",
+            Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
+        }.to_owned());
+    }
+    if nodes_compared > 0 {
+        notes.push(format!(
+            "the data of two nodes was compared {nodes_compared} times at equal versions"
+        ));
+    }
+    if !postponed.is_zero() && !test.schedule.events.is_empty() {
+        notes.push(format!(
+            "all faults started {} ms later than scheduled: the first waited until clients had been served",
+            postponed.as_millis()
+        ));
+    }
+    if test.rate.is_some() && facts.load_end_ns.is_some() {
+        let waits = &facts.load.waits;
+        notes.push(format!(
+            "open loop: latencies are measured from the arrival of a request; requests waited {:.1} ms \
+             (p50), {:.1} ms (p99), {:.0} ms (max) for a free client, and {} were never sent",
+            waits.p50, waits.p99, waits.max, facts.load.unsent
+        ));
+    }
+    notes
+}
+
+/// The other notes, which every summary prints.
+fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
+    let (test, facts, examined) = (&run.test, &run.facts, &run.examined);
+    let mut notes = Vec::new();
+    notes.extend(actions::rejections(&run.faults));
+    notes.extend_from_slice(hints);
+    notes.extend(facts.notes.iter().chain(&facts.suite.notes).cloned());
+    notes.extend(corruption_read::file_notes(&facts.teardown.corrupted_files));
+    let stop = facts.early_stop.as_ref().zip(facts.load_start_ns);
+    notes.extend(stop.map(|(stop, start_ns)| {
+        format!(
+            "--stop-on-violation stopped the load after {:.1} s, because {}",
+            seconds_between(start_ns, stop.at_ns),
+            stop.what
+        )
+    }));
+    if test.stops_when_decided && stop.is_some() {
+        notes.push("that is the default here; --stop-on-violation=false injects all faults".to_owned());
+    }
+    let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
+    let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
+    notes.extend(rule.map(|rule| {
+        format!(
+            "{OWN_RULE}, the invariant of the workload `{}`: {rule}",
+            test.workload
+        )
+    }));
+    notes.extend(facts.load.in_doubt.as_ref().map(|(ms, node)| {
+        format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
+    }));
+    notes.extend(facts.read_costs.iter().map(|cost| format!("read cost of {cost}")));
+    if facts
+        .read_costs
+        .iter()
+        .any(|it| it.round_trips.is_none() || it.bytes.is_none())
+    {
+        notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
+    }
+    if test.counts_syncs()
+        && facts
+            .read_costs
+            .iter()
+            .any(|it| it.syncs.is_none() && it.round_trips.is_some())
+    {
+        notes.push(
+            "the syncs of a read are unknown, because no node ever synced its data directory, or the measurements disagreed".to_owned(),
+        );
+    }
+    if test.read_cost.is_some() && facts.read_costs.is_empty() {
+        notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
+    }
+    if test.rate.is_some() {
+        let lower = match test.speed.factor() {
+            1 => "--rate",
+            _ => "--speed or --rate",
+        };
+        notes.extend(overload(
+            facts.load.unsent,
+            examined.served.due() as u64,
+            facts.load.cpu_wait,
+            lower,
+        ));
+    }
+    if let Some(open @ 1..) = facts.tally.map(|it| it.open()) {
+        notes.push(format!(
+            "{open} ops had no response at the end and count as indeterminate"
+        ));
+    }
+    notes.extend(
+        facts
+            .crashes
+            .iter()
+            .map(|death| format!("{} crashed", death.node)),
+    );
+    notes.extend(
+        examined
+            .run
+            .warnings
+            .iter()
+            .map(|warning| format!("history.jsonl: {warning}")),
+    );
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_reports::assessment::Finding;
+    use splitbrain_reports::results::FaultRecord;
+
+    use super::*;
+
+    #[test]
+    fn an_open_loop_that_falls_behind_is_reported_with_its_cause() {
+        assert_eq!(overload(5, 100, Some(0.1), "--rate"), None);
+        assert!(
+            overload(6, 100, None, "--rate")
+                .unwrap()
+                .contains("6 of 100 requests were never sent, because no client")
+        );
+        assert!(
+            overload(0, 100, Some(0.9), "--rate")
+                .unwrap()
+                .contains("waited for a CPU for most of the load, so")
+        );
+    }
+
+    #[test]
+    fn a_crash_after_a_fault_is_not_attributed_to_libfaketime() {
+        let is_early = |time_ns: u64| {
+            let mut crash = Finding::crash("n1", None, "");
+            crash.time_ns = Some(time_ns);
+            let mut results = RunResults {
+                faults: vec![FaultRecord {
+                    start_ns: 10,
+                    ..FaultRecord::default()
+                }],
+                ..RunResults::default()
+            };
+            results.assessment.findings.push(crash);
+            has_failed_before_faults(&results)
+        };
+        assert_eq!([9, 11].map(is_early), [true, false]);
+    }
+}

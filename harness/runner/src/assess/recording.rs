@@ -1,0 +1,120 @@
+//! The directory of a run, as its rules see it.
+
+use std::path::PathBuf;
+
+use splitbrain_checker::history::History;
+use splitbrain_nemesis::node::Node;
+use splitbrain_reports::results::{FaultRecord, NemesisEvent};
+use splitbrain_systems::System;
+
+use super::acceleration::Acceleration;
+use super::history::{Examined, examine};
+use super::rules::reach;
+use crate::check::leases::Tolerance;
+use crate::config::test_file::Test;
+use crate::config::time_scale::TimeScale;
+use crate::failure::Result;
+use crate::history::read_nemesis;
+use crate::recording::Facts;
+use crate::report::messages::{Journals, Summary};
+use crate::store::RunDirectory;
+
+/// All that was recorded of a run, with its history checked.
+pub(crate) struct Recording {
+    pub(super) test: Test,
+    pub(super) system: &'static dyn System,
+    pub(super) scale: TimeScale,
+    pub(crate) facts: Facts,
+    /// The faults in order, each with the reason if it had no effect.
+    pub(super) faults: Vec<FaultRecord>,
+    pub(crate) nemesis: Vec<NemesisEvent>,
+    pub(super) examined: Examined,
+    /// The messages of a Maelstrom program.
+    pub(super) messages: Option<Summary>,
+    pub(super) leases: Option<Tolerance>,
+    /// Why files could not be read or checked.
+    pub(super) errors: Vec<String>,
+}
+
+impl Recording {
+    pub(super) fn open(directory: &RunDirectory) -> Result<Self> {
+        let test = Test::read(&directory.test_json())?;
+        test.workload()?;
+        Node::display_from(test.first_node());
+        let (facts, mut errors) = (Facts::read(directory)?, Vec::new());
+        let examined = examine(&test, directory, &facts, &mut errors)?;
+        let mut run = Self::new(test, facts, examined)?;
+        match read_nemesis(&directory.nemesis()) {
+            Ok(nemesis) => run.nemesis = nemesis,
+            Err(failure) => errors.push(failure.to_string()),
+        }
+        if run.test.maelstrom().is_some() {
+            let (ops, counterexample) = (
+                run.examined.counts.total,
+                run.examined.checked.counterexample.as_ref(),
+            );
+            match Journals::of(&run.test, directory).summarize(ops, counterexample) {
+                Ok(messages) => run.messages = Some(messages),
+                Err(error) => {
+                    errors.push(crate::failure::host("reading the message journals", &error).to_string())
+                }
+            }
+        }
+        (run.leases, run.errors) = (Tolerance::of_run(&run.test, directory.path()), errors);
+        Ok(run)
+    }
+
+    pub(super) fn new(test: Test, facts: Facts, examined: Examined) -> Result<Self> {
+        let mut run = Self {
+            system: test.system()?,
+            scale: TimeScale::of(&test)?,
+            faults: facts.faults.values().cloned().collect(),
+            nemesis: Vec::new(),
+            messages: None,
+            leases: None,
+            errors: Vec::new(),
+            test,
+            facts,
+            examined,
+        };
+        run.faults = reach::with_effects(&run);
+        Ok(run)
+    }
+
+    /// The history, or a sample of a long one.
+    pub(crate) fn history(&self) -> &History {
+        &self.examined.run.history
+    }
+
+    /// Whether a signal or a violation ended it before its schedule did.
+    pub(super) fn has_ended_early(&self) -> bool {
+        self.is_interrupted() || self.facts.early_stop.is_some()
+    }
+
+    pub(super) fn is_interrupted(&self) -> bool {
+        self.facts.is_interrupted || !self.facts.is_finished
+    }
+
+    pub(super) fn acceleration(&self) -> Option<Acceleration> {
+        let (speed, demand) = (
+            self.test.speed.factor(),
+            self.facts.load.demand.unwrap_or_default(),
+        );
+        (speed > 1).then(|| Acceleration::new(speed, demand, self.facts.setting.cpus))
+    }
+
+    /// The directories that messages may name, and that differ between the runs of one bug. `recorded` is the run's or its store.
+    pub(super) fn directories(&self, recorded: &str) -> Vec<PathBuf> {
+        let recorded = (!recorded.is_empty()).then(|| recorded.into());
+        let system = self.test.spec().map(|spec| spec.folder.clone());
+        recorded.into_iter().chain(system).collect()
+    }
+
+    /// Where to look for the cause of failed operations.
+    pub(super) fn see_logs(&self) -> &'static str {
+        match self.test.is_external() {
+            true => "see the client errors in splitbrain.log and the servers' own logs",
+            false => "see the client errors in splitbrain.log and the logs in the run's nodes/ directory",
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Whether session guarantees were tested across servers.
+
+use splitbrain_checker::history::{self, Action, History, Op};
+use splitbrain_reports::results::Condition;
+
+use crate::assess::Recording;
+use crate::assess::outcome::{Outcome, condition, conditions};
+use crate::check::sessions;
+
+/// The name of the condition that the clients of each session claim changed servers.
+const CLIENTS_MOVED: &str = "clients-moved";
+
+pub(super) fn check(run: &Recording) -> Vec<Outcome> {
+    conditions(evaluate(run))
+}
+
+/// The condition, if a read mode claims a session model and has several nodes. It is not required if
+/// only one node served these reads, because their guarantee then has no other server to hold across.
+fn evaluate(run: &Recording) -> Option<Condition> {
+    let (test, layout) = (&run.test, run.test.layout());
+    let modes = test.read_modes.iter().enumerate();
+    let modes = modes.filter(|(index, mode)| mode.claims_sessions() && layout.nodes_asked(*index).len() > 1);
+    let mut modes = modes.filter(|_| test.ops().is_none()).peekable();
+    modes.peek()?;
+    let stationary =
+        Vec::from_iter(modes.filter(|(index, _)| !sessions::clients_moved(run.history(), &[*index])));
+    let problems: Vec<String> = stationary
+        .iter()
+        .map(|(_, mode)| {
+            format!(
+                "no client of {} changed servers, so {} was checked only per connection",
+                mode.name, mode.claim
+            )
+        })
+        .collect();
+    let advice = || match test.move_every {
+        Some(_) => {
+            "lower --move-every. If only the leader serves these reads, add faults that replace it".to_owned()
+        }
+        None => "add --move-every 300ms".to_owned(),
+    };
+    let are_meant_to_move = test.move_every.is_some() || !test.writes_avoid_faults;
+    Some(Condition {
+        required: are_meant_to_move
+            && stationary
+                .iter()
+                .any(|(index, _)| has_several_servers(run.history(), *index)),
+        ..condition(CLIENTS_MOVED, "clients changed servers", &problems, advice)
+    })
+}
+
+fn has_several_servers(history: &History, mode: usize) -> bool {
+    let is_served = |op: &&Op| {
+        op.action == Action::Read
+            && op.outcome == history::Outcome::Ok
+            && op.read_mode.is_some_and(|it| usize::from(it.0) == mode)
+    };
+    let mut servers = history
+        .ops
+        .iter()
+        .filter(is_served)
+        .map(|op| op.served_by.or(op.node));
+    servers
+        .next()
+        .is_some_and(|first| servers.any(|other| other != first))
+}

@@ -1,0 +1,61 @@
+//! Reads must return data that was written.
+
+use splitbrain_checker::history::{self, Action, Op};
+use splitbrain_reports::results::Condition;
+
+use crate::assess::Recording;
+use crate::assess::names::READ_BACK;
+use crate::assess::outcome::{Outcome, condition, conditions};
+
+pub(super) fn check(run: &Recording) -> Vec<Outcome> {
+    conditions(evaluate(run))
+}
+
+fn evaluate(run: &Recording) -> Option<Condition> {
+    // Unless the run was complete and the system served it, there may have been nothing to read.
+    let reads = run
+        .facts
+        .final_reads
+        .as_ref()
+        .filter(|it| it.problems.is_empty())?;
+    let ok = || {
+        run.history()
+            .ops
+            .iter()
+            .filter(|op| op.outcome == history::Outcome::Ok)
+    };
+    let is_own = run.test.has_own_workload();
+    ok().find(|op| op.action != Action::Read || is_own)?;
+    let problems: Vec<String> = match run.test.ops() {
+        Some(_) => reads.unread.clone().into_iter().collect(),
+        None => {
+            let values = ok().filter(|op| op.action == Action::Read && op.observed.flatten().is_some());
+            let mode = |op: &Op| op.read_mode.map(|mode| usize::from(mode.0));
+            let mut has_read = vec![false; run.test.read_modes.len()];
+            values.filter_map(mode).for_each(|mode| has_read[mode] = true);
+            let blind = run
+                .test
+                .read_modes
+                .iter()
+                .zip(has_read)
+                .filter(|(_, has_read)| !has_read);
+            blind
+                .map(|(mode, _)| format!("no {} read returned a written value", mode.name))
+                .collect()
+        }
+    };
+    let advice = || match run.test.has_own_workload() {
+        true => "see the client errors in the run's splitbrain.log, and their tracebacks in clients.log"
+            .to_owned(),
+        false => format!(
+            "the system, or its adapter, does not return what it acknowledged: {}",
+            run.see_logs()
+        ),
+    };
+    Some(condition(
+        READ_BACK,
+        "acknowledged writes were read back",
+        &problems,
+        advice,
+    ))
+}

@@ -1,0 +1,327 @@
+//! `--stop-on-violation`: checks the claims while the run goes on.
+//!
+//! A thread checks what has been recorded, again and again. It has a low priority and pauses in proportion to the time that it took,
+//! because the nodes need the processors. A violation only ends the load: the whole history is checked afterwards all the same. Only
+//! claims that a later operation cannot repair are checked early.
+
+use std::borrow::Cow;
+use std::future;
+use std::path::Path;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
+use std::thread;
+use std::time::Duration;
+
+use nix::time::{ClockId, clock_gettime};
+use splitbrain_checker::codec::Format;
+use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::ongoing::Ongoing;
+use splitbrain_clock::real;
+use splitbrain_reports::results::JOINT;
+use tokio::sync::watch;
+
+use crate::check::claim_checker::{ClaimChecker, Context};
+use crate::check::claims::{context, groups};
+use crate::check::{JudgeOptions, RunHistory};
+use crate::config::test_file::Test;
+use crate::config::{rerun, unpromised_by};
+use crate::failure::Result;
+use crate::history::Buffer;
+use crate::history::Pen;
+use crate::output;
+use crate::recording::EarlyStop;
+use crate::units::Span;
+use crate::workload::ops::OWN_RULE;
+
+/// How long the thread rests at least: what breaks a claim is to be found within a second.
+const REST_MIN: Duration = Duration::from_millis(200);
+/// It rests so many times as long as it was at work: so it takes a fifth of one processor at most, however long the run.
+const REST_FACTOR: u32 = 4;
+/// It takes much less as long as that delays no result beyond a second, because a hunt has many runs per processor.
+const USUAL_REST_FACTOR: u32 = 200;
+const USUAL_REST_MAX: Duration = Duration::from_millis(800);
+/// How much the thread gives way to others, as `nice` counts.
+const NICENESS: i32 = 5;
+/// The limits of one check. What is undecided within them is left to the end of the run.
+const TIME_LIMIT: Span = Span(Duration::from_secs(1));
+const MEMORY_LIMIT_BYTES: usize = 256 << 20;
+/// The name of the history in error messages.
+const NAME: &str = "the history so far";
+
+/// Judges a run that goes on, if it is to end with its first violation.
+#[derive(Debug)]
+pub(crate) struct Early {
+    found: watch::Receiver<Option<EarlyStop>>,
+    /// Dropped to end the thread.
+    stop: Option<Sender<()>>,
+}
+
+impl Early {
+    /// Begins, if `test` asks for it. To be called before the first op is recorded.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`](crate::failure::Failure::Usage) if a claim is no known model;
+    /// [`Failure::Host`](crate::failure::Failure::Host) if there can be no other thread.
+    pub(crate) fn start(test: &Test, pen: Pen) -> Result<Self> {
+        let (finder, found) = watch::channel(None);
+        let mut early = Self { found, stop: None };
+        if !test.stop_on_violation && !test.stops_when_decided {
+            return Ok(early);
+        }
+        if unpromised_by(test)?.is_some() {
+            output::note(&format!(
+                "note: --stop-on-violation has no effect: more nodes will be Byzantine than {} tolerates, \
+                 so no claim can be violated",
+                test.system
+            ));
+            return Ok(early);
+        }
+        if !test
+            .read_modes
+            .iter()
+            .any(|mode| is_prefix_closed(test, &mode.claim))
+        {
+            output::note(&format!(
+                "note: --stop-on-violation has no effect: the claims of the workload {} can be checked only \
+                 after the run",
+                test.workload
+            ));
+            return Ok(early);
+        }
+        let (stop, stopped) = mpsc::channel();
+        let mut prefix = Prefix::new(test);
+        pen.copy_to(Some(Buffer::new(&test.header())));
+        let thread = thread::Builder::new().name("early-verdict".to_owned());
+        let watching = thread.spawn(move || {
+            let broken = repeat(&mut || prefix.violation(&pen), &stopped);
+            let broken = broken.map(|what| EarlyStop {
+                what,
+                at_ns: pen.clock().now_ns(),
+            });
+            pen.copy_to(None);
+            finder.send_replace(broken);
+        });
+        watching.map_err(|error| crate::failure::host("starting the checker", &error))?;
+        early.stop = Some(stop);
+        Ok(early)
+    }
+
+    /// Whether a violation ends the load.
+    pub(crate) fn is_active(&self) -> bool {
+        self.stop.is_some()
+    }
+
+    /// Waits until a claim is broken: for ever, if none is.
+    pub(crate) async fn violation(&self) {
+        let mut found = self.found.clone();
+        if found.wait_for(Option::is_some).await.is_err() {
+            future::pending::<()>().await;
+        }
+    }
+
+    /// Stops judging, since the load is over. Returns what ended it, if that was a violation.
+    pub(crate) fn end(&mut self) -> Option<EarlyStop> {
+        self.stop = None;
+        self.found.borrow().clone()
+    }
+}
+
+impl Test {
+    /// Applies the default of `run` for `--stop-on-violation`.
+    pub fn stop_when_decided(&mut self) {
+        self.stops_when_decided = self.is_decided_by_a_violation();
+        self.command = rerun::command(self, self.has_all_read_modes);
+    }
+
+    /// Whether the first violation answers all that the test asks, so that `run` need not complete its default schedule.
+    pub(crate) fn is_decided_by_a_violation(&self) -> bool {
+        let has_one_claim = matches!(&self.read_modes[..], [mode] if is_prefix_closed(self, &mode.claim))
+            && self.availability.is_none()
+            && self.spec().is_none_or(|file| !file.has_suite())
+            && matches!(unpromised_by(self), Ok(None));
+        // Only registers are checked incrementally.
+        self.is_paced && self.has_derived_time_limit && self.ops().is_none() && has_one_claim
+    }
+}
+
+/// What has been recorded so far.
+struct Prefix {
+    test: Test,
+    /// Of registers, only the keys that changed are checked again.
+    registers: Ongoing,
+    lines: Vec<u8>,
+}
+
+impl Prefix {
+    fn new(test: &Test) -> Self {
+        Self {
+            test: test.clone(),
+            registers: Ongoing::default(),
+            lines: Vec::new(),
+        }
+    }
+
+    /// The first claim that is violated by what was recorded since the last call, in a clause. Errors are left to the final check.
+    fn violation(&mut self, pen: &Pen) -> Option<String> {
+        let (events, lines) = pen.take_copied();
+        if events.is_empty() && lines.is_empty() {
+            return None;
+        }
+        events.iter().for_each(|event| self.registers.push(event));
+        self.lines.extend(lines);
+        let run = match self.test.ops() {
+            None => RunHistory::of_registers(self.registers.part()),
+            Some(ops) => {
+                let imported = ops
+                    .model
+                    .read(&mut &self.lines[..], Some(Format::ElleJson), NAME)
+                    .ok()?;
+                RunHistory::of_run(Cow::Owned(imported), &self.test, ops, Path::new(NAME))
+            }
+        };
+        let context = Context {
+            is_complete: false,
+            ..context(&self.test).ok()?
+        };
+        first_violation(&self.test, &*run.checker(context))
+    }
+}
+
+/// Whether a prefix of a run that violates this claim proves that the whole run does.
+fn is_prefix_closed(test: &Test, claim: &str) -> bool {
+    match test.ops() {
+        _ if claim == Consistency::Linearizable.name() => true,
+        // The weaker models are checked by versions, and those of a user's system may turn out to define no order.
+        None => test.has_exact_versions(),
+        // Most isolation levels ignore real time, so a later write may explain an earlier read. `eventual` is about the end.
+        Some(ops) => claim == OWN_RULE && ops.model.is_rule_prefix_closed(),
+    }
+}
+
+fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
+    let limits = || JudgeOptions::of_run(Span(real(TIME_LIMIT.0))).with_memory_limit(MEMORY_LIMIT_BYTES);
+    for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
+        if is_prefix_closed(test, claim) && checker.is_violated(claim, &modes, &limits()) {
+            let alone = modes
+                .chunks(1)
+                .find(|mode| checker.is_violated(claim, mode, &limits()));
+            let names = alone
+                .unwrap_or(&modes)
+                .iter()
+                .map(|mode| test.read_modes[*mode].name.as_str());
+            return Some(output::breaks(&names.collect::<Vec<_>>().join(JOINT), claim));
+        }
+    }
+    let (claim, _) = checker.invariant_violation(&test.system, &limits())?;
+    Some(output::breaks(&claim.read_mode, &claim.claim))
+}
+
+/// Looks again and again, until something is found or nobody wants to know.
+fn repeat(look: &mut dyn FnMut() -> Option<String>, stopped: &Receiver<()>) -> Option<String> {
+    // If either fails, this thread only takes more processor time.
+    let _ = rustix::process::nice(NICENESS);
+    let alone = rayon::ThreadPoolBuilder::new()
+        .num_threads(1)
+        .use_current_thread();
+    let _alone = alone.build();
+    let mut rest = real(REST_MIN);
+    while stopped.recv_timeout(rest) == Err(RecvTimeoutError::Timeout) {
+        let before = processor_time();
+        if let Some(found) = look() {
+            return Some(found);
+        }
+        let work = real(processor_time().saturating_sub(before));
+        rest = (work * USUAL_REST_FACTOR)
+            .clamp(real(REST_MIN), real(USUAL_REST_MAX))
+            .max(work * REST_FACTOR);
+    }
+    None
+}
+
+/// How long this thread has been at work.
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_checker::history::{Action, CompletionDetails, Key, Outcome, ProcessId, Value};
+
+    use super::*;
+    use crate::config::configure;
+    use crate::config::options::TestOptions;
+    use crate::history::{Clock, Encoding, Event, Recorder, Response};
+    use crate::workload::Request;
+    use crate::workload::ops::Op;
+
+    /// One mode reads a write in progress, and the other then reads the previous value.
+    #[test]
+    fn modes_that_violate_their_claim_only_together_are_found_together() {
+        let options = TestOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
+        let test = configure(options).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let recorder = Recorder::create(
+            file.path(),
+            &test.header(),
+            Encoding::Native(None),
+            Clock::start(),
+        )
+        .unwrap();
+        let (pen, mut prefix) = (recorder.pen(), Prefix::new(&test));
+        pen.copy_to(Some(Buffer::new(&test.header())));
+        let op = |action| Op::register(Request { key: Key(1), action });
+        let (read, write) = (op(Action::Read), op(Action::Write { value: Value(7) }));
+        let invocation = |process, op, read_mode| Event {
+            process: ProcessId(process),
+            op,
+            node: 0,
+            read_mode,
+            response: None,
+        };
+        let read = |mode, seen| {
+            let answer = CompletionDetails {
+                observed: Some(seen),
+                ..CompletionDetails::default()
+            };
+            let response = Response {
+                outcome: Outcome::Ok,
+                answer,
+                value: Ok(().into()),
+            };
+            pen.record(&invocation(1, &read, mode)).unwrap();
+            pen.record(&invocation(1, &read, mode).completed(&response))
+                .unwrap();
+        };
+        pen.record(&invocation(0, &write, 0)).unwrap();
+        read(0, Some(Value(7)));
+        assert_eq!(prefix.violation(&pen), None);
+        read(1, None);
+        assert_eq!(prefix.violation(&pen).unwrap(), "log + lease is not linearizable");
+        assert_eq!(prefix.violation(&pen), None);
+        read(0, None);
+        assert_eq!(prefix.violation(&pen).unwrap(), "log is not linearizable");
+    }
+
+    #[test]
+    fn only_a_default_schedule_with_one_claim_is_decided_by_a_violation() {
+        for (options, expected) in [
+            ("--read-mode log --nemesis kill", true),
+            ("--read-mode log,lease --nemesis kill", false),
+            ("--read-mode log --nemesis kill --time-limit 5m", false),
+            ("--read-mode log --nemesis kill --availability 0.5", false),
+            ("--read-mode log --nemesis kill --workload set", false),
+            ("--read-mode log --nemesis none", false),
+        ] {
+            let line = format!("splitbrain run {options}");
+            let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            // A campaign starts its runs with this command, and needs all of their faults.
+            assert_eq!(
+                test.command.contains("--stop-on-violation=false"),
+                expected,
+                "{options}"
+            );
+            test.stop_when_decided();
+            assert_eq!(test.stops_when_decided, expected, "{options}");
+            assert!(!test.command.contains("--stop-on-violation"), "{options}");
+        }
+    }
+}
