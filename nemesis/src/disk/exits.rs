@@ -61,6 +61,13 @@ impl Disk {
         }
     }
 
+    /// Whether it has rejected requests, and its node has logged nothing since that fault began.
+    pub(crate) fn has_silent_node(&self) -> bool {
+        let mark = self.state().logs.clone();
+        self.exit_cause() == Some(Cause::DiskError)
+            && mark.is_some_and(|mark| mark.lines(Some(self)).is_empty())
+    }
+
     /// Whether the message of an exit names that condition.
     pub(crate) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
         self.exit_cause().is_some_and(|cause| {

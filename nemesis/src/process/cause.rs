@@ -36,8 +36,28 @@ impl Cause {
 
     /// Whether a process stopped because of this condition.
     pub(crate) fn is_named_by(self, message: &Message<'_>) -> bool {
-        !message.is_defect && message.lines.iter().any(|line| self.is_named_in(line))
+        !message.is_defect && self.line_of(message).is_some()
     }
+
+    /// The last line that names it. An earlier line at an informational level, such as a setting at start-up, reports no error.
+    pub(super) fn line_of<'a>(self, message: &Message<'a>) -> Option<&'a str> {
+        let mut backward = message.lines.iter().copied().rev().enumerate();
+        let found =
+            backward.find(|(at, line)| self.is_named_in(line) && (*at == 0 || !is_informational(line)));
+        found.map(|(_, line)| line)
+    }
+}
+
+/// Whether the level of a line is `INFO` or lower, in a plain or a structured format.
+fn is_informational(line: &str) -> bool {
+    let words = Vec::from_iter(
+        line.split(|c: char| !c.is_alphanumeric())
+            .filter(|it| !it.is_empty()),
+    );
+    words.iter().any(|word| ["INFO", "DEBUG", "TRACE"].contains(word))
+        || words
+            .array_windows()
+            .any(|pair| matches!(pair, ["level", "info" | "debug" | "trace"]))
 }
 
 #[cfg(test)]
@@ -57,6 +77,23 @@ mod tests {
                 assert_eq!(cause.is_named_by(&message), expected, "{status}: {output}");
             }
         }
+    }
+
+    #[test]
+    fn an_earlier_informational_line_names_no_error() {
+        check(
+            Cause::Corruption,
+            &[
+                (1, "INFO corruption check=on\nERROR entry 41 is missing", false),
+                (
+                    1,
+                    "{\"level\":\"info\",\"checksums\":true}\nentry 41 is missing",
+                    false,
+                ),
+                (1, "ERROR bad checksum\nINFO shutting down", true),
+                (1, "INFO stopping after a bad checksum", true),
+            ],
+        );
     }
 
     #[test]

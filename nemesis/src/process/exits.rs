@@ -221,6 +221,7 @@ mod tests {
             status: ExitStatus::from_raw(code << 8),
             last_lines: output.lines().map(str::to_owned).collect(),
             had_no_memory: false,
+            is_silent: false,
         }
     }
 

@@ -180,6 +180,8 @@ pub struct NodeProcess {
     /// The files to which its programs log, besides their output.
     other_logs: Vec<PathBuf>,
     output: output::Output,
+    /// The end of its other logs when its programs last started.
+    other_logs_at_start: LogMark,
     exits: exits::Exits,
     /// When it is restarted after a declared exit.
     restart_at: Option<Instant>,
@@ -232,6 +234,7 @@ impl NodeProcess {
             logs,
             other_logs: Vec::new(),
             output: output::Output::default(),
+            other_logs_at_start: LogMark::default(),
             exits: exits::Exits::default(),
             restart_at: None,
             logs_at_last_denial: LogMark::default(),
@@ -351,6 +354,7 @@ impl NodeProcess {
         }
         self.restart_at = None;
         self.output.restart(&self.logs);
+        self.other_logs_at_start = LogMark::new(self.other_logs.clone(), self.disk.as_ref());
         self.memory_restored = None;
         self.descendants.iter_mut().for_each(Descendants::restart);
         if let Some(clock) = &self.clock {

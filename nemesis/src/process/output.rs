@@ -43,6 +43,22 @@ fn modified(logs: &LogFiles) -> [Option<SystemTime>; 2] {
     files(logs).map(|path| fs::metadata(path).and_then(|it| it.modified()).ok())
 }
 
+/// Whether stdout and stderr were written recently enough to give the reason for an exit.
+pub(super) fn has_recent_lines(logs: &LogFiles) -> [bool; 2] {
+    let (since, sizes) = (splitbrain_clock::host_time() - REPORT_TIME, end(logs));
+    [0, 1].map(|stream| sizes[stream] > 0 && modified(logs)[stream] >= Some(since))
+}
+
+/// The last lines of the output, and of what was `logged` to other files. Those come last, unless a crash report or a recent line of
+/// stderr is the more likely reason for an exit.
+pub(super) fn with_logged(output: Vec<String>, logged: &[String], has_recent_stderr: bool) -> Vec<String> {
+    let logged = logged[logged.len().saturating_sub(TAIL_LINES / 2)..].to_vec();
+    match has_recent_stderr || crash_report(&output).is_some() {
+        true => [logged, output].concat(),
+        false => [output, logged].concat(),
+    }
+}
+
 impl Output {
     pub(super) fn restart(&mut self, logs: &LogFiles) {
         self.start = end(logs);
@@ -147,5 +163,17 @@ mod tests {
             "buffered|panic: nil"
         );
         assert_eq!(last_lines(&[(1, 0, "panic: nil"), (0, 5_000, "later")]), "later");
+    }
+
+    #[test]
+    fn a_log_file_gives_the_reason_unless_the_output_does() {
+        let last = |output: &str, has_recent_stderr| {
+            with_logged(vec![output.to_owned()], &["logged".to_owned()], has_recent_stderr)
+                .pop()
+                .unwrap()
+        };
+        assert_eq!(last("listening", false), "logged");
+        assert_eq!(last("cannot open", true), "cannot open");
+        assert_eq!(last("panic: unreachable", false), "panic: unreachable");
     }
 }

@@ -2,10 +2,12 @@
 
 use super::group::Group;
 use super::message::Message;
+use super::output::{has_recent_lines, with_logged};
 use super::{
     Cause, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
     UnexpectedExit, descendants,
 };
+use crate::disk::Disk;
 use nix::sys::signal::Signal;
 use splitbrain_clock::real;
 use std::os::unix::process::ExitStatusExt;
@@ -95,6 +97,7 @@ impl NodeProcess {
             };
             self.exits.record(&unexpected, class);
             // What this process has logged cannot explain the exit of the next one.
+            self.other_logs_at_start = LogMark::new(self.other_logs.clone(), self.disk.as_ref());
             self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
             self.disk
                 .iter()
@@ -129,8 +132,13 @@ impl NodeProcess {
         pid: u32,
         program: Option<String>,
         status: ExitStatus,
-        mut last_lines: Vec<String>,
+        output: Vec<String>,
     ) -> UnexpectedExit {
+        let logged = self.other_logs_at_start.lines(self.disk.as_ref());
+        let [has_recent_stdout, has_recent_stderr] = has_recent_lines(&self.logs);
+        let is_silent = logged.is_empty() && !has_recent_stdout && !has_recent_stderr
+            || self.disk.as_ref().is_some_and(Disk::has_silent_node);
+        let mut last_lines = with_logged(output, &logged, has_recent_stderr);
         let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty())
             && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
@@ -151,6 +159,7 @@ impl NodeProcess {
             status,
             last_lines,
             had_no_memory,
+            is_silent,
         }
     }
 }

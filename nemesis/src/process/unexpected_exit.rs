@@ -20,11 +20,12 @@ pub struct UnexpectedExit {
     /// Its exit status.
     #[serde(with = "crate::process::wait_status")]
     pub status: ExitStatus,
-    /// The last lines that it wrote to stdout and stderr, in time order. Under a memory fault, a line of any log that
-    /// reports a failed allocation precedes them.
+    /// The last lines of its output and of its log files. Under a memory fault, a line that reports a failed allocation precedes them.
     pub last_lines: Vec<String>,
     /// Whether it had been denied memory by a fault, and reported a failed allocation since then.
     pub had_no_memory: bool,
+    /// Whether its last lines are too old to give the reason.
+    pub is_silent: bool,
 }
 
 impl UnexpectedExit {
@@ -43,6 +44,14 @@ impl UnexpectedExit {
             Some(line) => format!("{}: {line}", self.describe_status()),
             None => self.describe_status(),
         }
+    }
+
+    /// The last line of its message that names a disk error or corruption.
+    #[must_use]
+    pub fn storage_error(&self) -> Option<&str> {
+        let message = self.message(&self.last_lines);
+        let named = [Cause::DiskError, Cause::Corruption].map(|cause| cause.line_of(&message));
+        named.into_iter().flatten().next().filter(|_| !self.had_no_memory)
     }
 
     /// Whether a memory fault explains the exit: the fault was active, and the last log lines report a failure to

@@ -23,7 +23,15 @@ pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
             ExitClass::Injected => "its output names the injected error",
             ExitClass::Declared => "the system file declares it",
         };
-        format!("{} ({times}expected, because {reason})", exit.exit.summary())
+        let summary = match exit
+            .exit
+            .storage_error()
+            .filter(|_| exit.class == ExitClass::Injected)
+        {
+            Some(line) => format!("{}: {line}", exit.exit.describe_status()),
+            None => exit.exit.summary(),
+        };
+        format!("{summary} ({times}expected, because {reason})")
     })
 }
 
@@ -33,11 +41,11 @@ pub(crate) fn declaration_hint(test: &Test, crashes: &[UnexpectedExit]) -> Optio
         .spec()
         .filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
     let mut patterns = file.expected_exits.clone();
-    for pattern in crashes
-        .iter()
-        .filter(|death| !is_program_error(death.status))
-        .map(pattern)
-    {
+    let crashes = Vec::from_iter(crashes.iter().filter(|death| !is_program_error(death.status)));
+    if crashes.iter().any(|death| pattern(death).is_none()) {
+        return Some("hint: if that exit is intended, make the server print its reason to stderr, or exit with a status of its own, and declare that in `expected-exits`; a log file may be on the disk that failed".to_owned());
+    }
+    for pattern in crashes.into_iter().filter_map(pattern) {
         if !patterns.contains(&pattern) {
             patterns.push(pattern);
         }
@@ -50,14 +58,15 @@ pub(crate) fn declaration_hint(test: &Test, crashes: &[UnexpectedExit]) -> Optio
     })
 }
 
-/// A pattern for the longest part of the message that has no number, path or secret, or else for the status.
-fn pattern(death: &UnexpectedExit) -> String {
+/// A pattern for the longest part of the message that has no number, path or secret, or else for the status. Status 1
+/// would declare most bugs too.
+fn pattern(death: &UnexpectedExit) -> Option<String> {
     let reason = reason_for_exit(&death.last_lines).unwrap_or_default();
     let is_variable = |c: char| c.is_ascii_digit() || c.is_control() || c == '/';
     // The reason can join two lines, and a pattern is matched against one.
     let lines = death.last_lines.iter().map(|line| line.trim());
     let line = lines
-        .filter(|line| reason.ends_with(line))
+        .filter(|line| reason.ends_with(line) && !death.is_silent)
         .max_by_key(|line| line.len());
     let line = truncated(line.unwrap_or_default(), Length::Chars(LINE_CHARS_MAX), "");
     let parts = line.split(MASK).flat_map(|part| part.split(is_variable));
@@ -66,8 +75,9 @@ fn pattern(death: &UnexpectedExit) -> String {
         .max_by_key(|part| part.len())
         .filter(|part| part.len() >= PATTERN_CHARS_MIN)
     {
-        Some(part) => regex_lite::escape(part),
-        None => regex_lite::escape(&describe_exit_status(death.status)) + "$",
+        Some(part) => Some(regex_lite::escape(part)),
+        None if death.status.code() == Some(1) => None,
+        None => Some(regex_lite::escape(&describe_exit_status(death.status)) + "$"),
     }
 }
 
@@ -96,8 +106,18 @@ mod tests {
                 status: std::process::ExitStatus::from_raw(3 << 8),
                 last_lines: output.lines().map(str::to_owned).collect(),
                 had_no_memory: false,
+                is_silent: false,
             };
-            assert_eq!(pattern(&death), expected);
+            assert_eq!(pattern(&death).unwrap(), expected);
+            let status = std::process::ExitStatus::from_raw(1 << 8);
+            assert_eq!(
+                pattern(&UnexpectedExit {
+                    status,
+                    is_silent: true,
+                    ..death
+                }),
+                None
+            );
         }
     }
 }

@@ -57,7 +57,10 @@ pub(crate) type Crash = (EndedNode, Option<ExitStatus>);
 pub(crate) fn ended(deaths: &[UnexpectedExit]) -> Vec<EndedNode> {
     let node = |death: &UnexpectedExit| EndedNode {
         node: death.node.to_string(),
-        how: death.describe_status(),
+        how: match death.is_silent && !death.last_lines.is_empty() {
+            true => death.describe_status() + ", some time after its last output",
+            false => death.describe_status(),
+        },
         last_lines: death.last_lines.clone(),
     };
     deaths.iter().map(node).collect()

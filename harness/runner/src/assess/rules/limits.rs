@@ -13,7 +13,9 @@ use splitbrain_reports::results::FaultRecord;
 use crate::assess::Recording;
 use crate::assess::outcome::Outcome;
 use crate::config::minority::partial_replicas;
+use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
+use crate::config::time_scale::Failover;
 use crate::config::voids_trust_in_clocks;
 use crate::report::cause;
 use crate::workload::Model;
@@ -30,6 +32,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     ));
     let others = [
         without_volumes(run),
+        without_one_way_leader(run),
         run.leases.as_ref().and_then(|it| it.limit(test)),
         without_io_uring(&facts.teardown.without_io_uring),
         stall_limit(test),
@@ -227,6 +230,21 @@ fn without_volumes(run: &Recording) -> Option<Limit> {
         .then(|| Limit::of_configuration("volumes", detail, None))
 }
 
+/// A short time limit selects fixed times, which do not wait for a leader that cannot receive.
+fn without_one_way_leader(run: &Recording) -> Option<Limit> {
+    let test = &run.test;
+    let has_all_partitions = test.nemesis.contains(&FaultKind::Partition)
+        && test
+            .fault_variants
+            .iter()
+            .all(|it| it.kind() != FaultKind::Partition);
+    let is_omitted = has_all_partitions && !test.is_paced && !has_own_timing(test) && !run.scale.is_base;
+    (is_omitted && run.scale.failover == Failover::Expected).then(|| {
+        let detail = "the run was too short to test a leader that can send but not receive";
+        Limit::of_configuration("one-way-leader", detail, Some("omit --time-limit".to_owned()))
+    })
+}
+
 /// The restart can explain lost data, so this limit is shown for a failed run too.
 fn of_restarts(run: &Recording) -> Option<Limit> {
     let nodes = run.facts.affected(|it| &it.stalled_nodes)?;
@@ -346,6 +364,7 @@ mod tests {
                 status: std::process::ExitStatus::from_raw(wait_status),
                 last_lines: Vec::new(),
                 had_no_memory: false,
+                is_silent: false,
             };
             let limits = of_failed_loads(&[effects], &[fault], &[death], |_| Some(exit_ns));
             Vec::from_iter(limits.into_iter().map(|it| it.name))
