@@ -19,13 +19,19 @@ const NAMES: &str =
 const COMMON_WORDS: &str = "password secret example default postgres postgresql mariadb mongodb rabbitmq minioadmin cassandra \
     testing required optional enabled disabled string";
 
+/// Any shorter password occurs by chance.
+const SHORT_BYTES_MIN: usize = 4;
+
 pub(super) fn is_stock(value: &str) -> bool {
     COMMON_WORDS.split(' ').any(|word| word == value)
 }
 
 /// Whether a value occurs in any text by chance.
 fn is_common(value: &str) -> bool {
-    value.len() < BYTES_MIN || is_stock(value) || is_plain(value) && value.parse::<u64>().is_ok()
+    let is_word =
+        value.bytes().all(|it| it.is_ascii_alphabetic()) || value.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_short = value.len() < SHORT_BYTES_MIN || value.len() < BYTES_MIN && is_word;
+    is_short || is_stock(value) || is_plain(value) && value.parse::<u64>().is_ok()
 }
 
 impl Secrets {

@@ -15,6 +15,8 @@ const ENDINGS: &str = "password passwd passphrase secret token credential creden
 const LAST_WORDS: [&str; 3] = ["pass", "pwd", "pw"];
 /// Elsewhere in a name, as in `SECRET_KEY_BASE` or `token_ttl`, these words count only for a long value.
 const INNER_WORDS: [&str; 3] = ["password", "secret", "token"];
+/// The short values that are no passwords, as in `ALLOW_EMPTY_PASSWORD=yes`.
+const SETTINGS: &str = "yes no true false on off 0 1 none null";
 const LONG_BYTES_MIN: usize = 16;
 /// The extensions of source code, in which a value without quotes is an expression.
 const PROGRAMS: &str = "py js mjs cjs ts go rs java kt scala clj rb php lua ex exs erl c cc cpp h cs";
@@ -102,13 +104,14 @@ pub(super) fn definitions(key: &str, text: &str, in_program: bool) -> Vec<Defini
     found.retain(|(name, range)| {
         let value = &text[range.clone()];
         let is_placeholder = value.starts_with('{') && value.ends_with('}') && !value.contains('"');
-        // The short values of other names are usually settings, as in `ALLOW_EMPTY_PASSWORD=yes`.
-        let bytes_min = if ["password", "url_password"].contains(&name.as_str()) && !in_program {
-            1
-        } else {
-            BYTES_MIN
-        };
-        value.len() >= bytes_min && !value.contains(COMPUTED) && !is_placeholder && !is_path(value)
+        let is_password = ["password", "passwd"]
+            .iter()
+            .any(|it| name.to_ascii_lowercase().ends_with(it));
+        let is_setting = SETTINGS.split(' ').any(|it| value.eq_ignore_ascii_case(it));
+        (value.len() >= BYTES_MIN || is_password && !in_program && !is_setting && !value.is_empty())
+            && !value.contains(COMPUTED)
+            && !is_placeholder
+            && !is_path(value)
     });
     found
 }

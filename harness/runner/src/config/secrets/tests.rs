@@ -94,13 +94,13 @@ fn a_numeric_password_is_masked() {
 #[test]
 fn a_short_or_numeric_password_is_masked_where_it_is_defined() {
     let system = "name = 'mine'\nread-mode = [{ name = 'primary' }]\noptions.password = ''\n\
-        process = [{ command = ['serve', 'amqp://app:q9z@n1'], env.ALLOW_EMPTY_PASSWORD = 'yes' }]\n\
+        process = [{ command = ['serve', 'amqp://app:q9z@n1'], env = { ALLOW_EMPTY_PASSWORD = 'yes', DB_PASSWORD = 'abcd' } }]\n\
         client = { driver = 'resp', port = 6379, password = 'x7#Qp' }";
     let (_dir, test) = configured(&[("system.toml", system)], "--option password=48151623");
     let json = test.to_json();
-    for secret in ["x7#Qp", "q9z", "48151623"] {
+    for secret in ["x7#Qp", "q9z", "abcd", "48151623"] {
         assert!(!json.contains(secret), "{json}");
-        assert_eq!(redact(secret), secret);
+        assert_eq!(redact(secret) != secret, secret == "x7#Qp");
     }
     assert!(json.contains("\"yes\""));
     assert_eq!(stored(&test).unmasked().unwrap().options, test.options);
