@@ -414,6 +414,9 @@ impl Service {
                         .iter()
                         .any(|it| it.0 == *operation && it.1.is_served())
                 };
+                let mut serving_peers =
+                    Vec::from_iter((0..nodes.len()).filter(|it| entry.served_ns.is_none() && serves(it)));
+                serving_peers.sort_by_key(|peer| roles[*peer] != role);
                 let fails_alike = |it: &&Entry| !it.is_served() || it.last_failure.error == failure.error;
                 let whole = |since_ns: u64| Pending {
                     node,
@@ -427,9 +430,7 @@ impl Service {
                     last_failure: failure.clone(),
                     late_response: entry.late_response.clone(),
                     is_slow: entry.is_slow,
-                    serving_peers: Vec::from_iter(
-                        (0..nodes.len()).filter(|it| entry.served_ns.is_none() && serves(it)),
-                    ),
+                    serving_peers: serving_peers.clone(),
                     has_role: role.is_some(),
                     may_be_result: failure.cause == Cause::Rejection
                         && serves_others

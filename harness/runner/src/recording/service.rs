@@ -47,7 +47,7 @@ pub(crate) struct Pending {
     pub(crate) late_response: Option<String>,
     /// Whether it has succeeded in the second half of the recovery time, but later than its timeout.
     pub(crate) is_slow: bool,
-    /// If the node has never served it: the peers that do.
+    /// If the node has never served it: the peers that do, with those in its role first.
     pub(crate) serving_peers: Vec<usize>,
     /// Whether the status reports the role of the node.
     pub(crate) has_role: bool,

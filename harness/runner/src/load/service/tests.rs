@@ -380,7 +380,12 @@ fn a_node_must_serve_what_its_equals_serve() {
         send(&service, 0..9, nodes);
         let pending = service.pending(&nodes.map(|(role, _)| role), NOW);
         assert_eq!(service.is_standby(2, nodes[2].0, None), pending.is_empty());
-        Vec::from_iter(pending.into_iter().map(|it| (it.node, it.serving_peers)))
+        Vec::from_iter(pending.into_iter().map(|it| {
+            (
+                it.node,
+                Vec::from_iter(std::collections::BTreeSet::from_iter(it.serving_peers)),
+            )
+        }))
     };
     for broken in [
         [(LEADER, true), (FOLLOWER, true), (FOLLOWER, false)],
