@@ -181,6 +181,7 @@ impl ClosedBy {
             | "claim-decided"
             | "disk-syncs"
             | "final-reads"
+            | "host-capacity"
             | "interrupted"
             | "load-completed"
             | "replicas-compared"

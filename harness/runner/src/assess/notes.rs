@@ -135,7 +135,7 @@ fn statistics(run: &Recording) -> Vec<String> {
             "the data of two nodes was compared {nodes_compared} times at equal versions"
         ));
     }
-    if !postponed.is_zero() && !test.schedule.events.is_empty() {
+    if !postponed.is_zero() && !run.faults.is_empty() {
         notes.push(format!(
             "all faults started {} ms later than scheduled: the first waited until clients had been served",
             postponed.as_millis()
@@ -203,7 +203,7 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
     if test.read_cost.is_some() && facts.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }
-    if test.rate.is_some() {
+    if test.rate.is_some() && facts.host_too_slow.is_none() {
         let lower = match test.speed.factor() {
             1 => "--rate",
             _ => "--speed or --rate",

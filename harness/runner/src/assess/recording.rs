@@ -46,6 +46,8 @@ impl Recording {
         let mut run = Self::new(test, facts, examined)?;
         match read_nemesis(&directory.nemesis()) {
             Ok(nemesis) => run.nemesis = nemesis,
+            // The run may have been killed before it created the file.
+            Err(_) if !run.facts.is_finished && !directory.nemesis().exists() => {}
             Err(failure) => errors.push(failure.to_string()),
         }
         if run.test.maelstrom().is_some() {
@@ -86,9 +88,9 @@ impl Recording {
         &self.examined.run.history
     }
 
-    /// Whether a signal or a violation ended it before its schedule did.
+    /// Whether a signal, a violation or a slow host ended it before its schedule did.
     pub(super) fn has_ended_early(&self) -> bool {
-        self.is_interrupted() || self.facts.early_stop.is_some()
+        self.is_interrupted() || self.facts.early_stop.is_some() || self.facts.host_too_slow.is_some()
     }
 
     pub(super) fn is_interrupted(&self) -> bool {

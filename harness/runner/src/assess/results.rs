@@ -58,7 +58,8 @@ pub(super) fn measurements(run: &Recording) -> RunResults {
         overloaded: facts.load.cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX),
         interrupted: run.is_interrupted(),
         abandoned_schedule: facts.teardown.has_abandoned_schedule,
-        stalled_on_busy_host: facts.recovery.as_ref().is_some_and(|it| it.is_host_busy)
+        stalled_on_busy_host: facts.host_too_slow.is_some()
+            || facts.recovery.as_ref().is_some_and(|it| it.is_host_busy)
             || facts.unserved.as_ref().is_some_and(Unserved::is_host_busy),
         ..RunResults::default()
     }

@@ -390,6 +390,14 @@ impl Service {
         nodes[node][index].1.keys.next_retry(&keys, now_ns)
     }
 
+    /// Whether the last failure of some operation was a timeout.
+    pub(crate) fn has_timeouts(&self) -> bool {
+        self.nodes()
+            .iter()
+            .flatten()
+            .any(|it| it.1.last_failure.cause == Cause::Timeout)
+    }
+
     /// Whether a node has served an operation since the last fault, but may do so only for some keys.
     pub(crate) fn is_doubtful(&self) -> bool {
         let healed_ns = self.healed_ns();

@@ -80,20 +80,14 @@ pub(crate) fn summarize(
     parts.join("\n")
 }
 
-/// How to close the gaps of the run. A violation or an error needs no more evidence.
+/// How to close the first gap of the run, of which the others are often consequences. A violation or an error needs no more evidence.
 fn advice(results: &RunResults, width: usize) -> Option<String> {
-    let mut all: Vec<&String> = results
-        .assessment
-        .gaps
-        .iter()
-        .filter_map(|it| it.advice.as_ref())
-        .collect();
-    all.dedup();
-    let lines: String = all
-        .iter()
-        .map(|advice| paragraph(&format!("hint: {advice}"), 0, width))
-        .collect();
-    (results.verdict <= RunVerdict::Unknown && !lines.is_empty()).then_some(lines)
+    let advice = results.assessment.gaps.first()?.advice.as_ref()?;
+    // A command has a line of its own, which must stay whole.
+    let mut lines = advice.lines();
+    let mut hint = paragraph(&format!("hint: {}", lines.next()?), 0, width);
+    lines.for_each(|command| hint += &format!("  {command}\n"));
+    (results.verdict <= RunVerdict::Unknown).then_some(hint)
 }
 
 /// How many of a node's last log lines are shown.

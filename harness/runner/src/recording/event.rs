@@ -66,6 +66,8 @@ pub(crate) enum Event {
     /// The end of a hunt's budget ended the load.
     Shortened,
     StoppedEarly(EarlyStop),
+    /// The load ended before any fault, because the host was overloaded and clients were not served for this long.
+    HostTooSlow(Duration),
     /// The nodes that a fault could not restart.
     KeptDown(Vec<Node>),
     Recovery(Recovery),

@@ -18,5 +18,5 @@ pub(crate) use facts::Facts;
 pub(crate) use journal::Journal;
 pub(crate) use load::{ClientErrors, EarlyStop, FinalReads, LoadFigures, ModelCheck, UpdateErrors};
 pub(crate) use nodes::{CorruptedFile, Crash, Symptoms, Teardown, describe_crashes, ended};
-pub(crate) use service::{Cause, FAILURES_MIN, Failure, Pending, Unserved};
+pub(crate) use service::{Cause, FAILURES_MIN, Failure, OVERLOAD_MAX, Pending, Unserved};
 pub(crate) use suite::SuiteOutcome;

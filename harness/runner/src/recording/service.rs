@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// Fewer consecutive failures may be chance.
 pub(crate) const FAILURES_MIN: u64 = 5;
 /// The host must have been overloaded for less than this share of the wait.
-const OVERLOAD_MAX: f64 = 0.5;
+pub(crate) const OVERLOAD_MAX: f64 = 0.5;
 
 /// What the error of a request shows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub(crate) enum Cause {
 }
 
 /// An operation that a node must serve again, and has not yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pending {
     pub(crate) node: usize,
     pub(crate) operation: String,

@@ -122,9 +122,13 @@ pub(super) struct Ending<'a> {
 }
 
 impl Ending<'_> {
+    /// Whether its cluster and its host allow further requests.
     pub(super) fn is_healed(&self) -> bool {
         let facts = self.journal.facts();
-        self.is_intact && facts.errors.is_empty() && facts.kept_down.is_empty()
+        self.is_intact
+            && facts.host_too_slow.is_none()
+            && facts.errors.is_empty()
+            && facts.kept_down.is_empty()
     }
 
     /// Whether the run can still pass. A violation or an error needs no further evidence.
@@ -215,7 +219,12 @@ impl Stage<'_> {
             has_majority_quorums: self.system.spec().is_some_and(|spec| spec.majority),
         };
         let recovery_time = self.recovery_limits(running.start_up).recovery_time;
+        let test = self.test.clone();
         let monitored = tokio::select! {
+            time = service.too_slow(&test) => {
+                journal.record(Event::HostTooSlow(time));
+                Ok(Ended::Otherwise)
+            }
             monitored = self.monitor(view, &load, &mut sources, &nemesis, changes.as_deref()) => monitored,
             never = service.watch(recovery_time.unwrap_or(Duration::MAX), &mut outage) => match never {},
         };

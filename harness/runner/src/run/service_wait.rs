@@ -12,8 +12,9 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::overload::Overload;
 use crate::cluster::view::View;
+use crate::config::test_file::Test;
 use crate::load::Load;
-use crate::recording::{Event, Journal, Pending, Recovery, Unserved};
+use crate::recording::{Cause, Event, Journal, OVERLOAD_MAX, Pending, Recovery, Unserved};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long an operation is awaited that no client requests, beyond the timeouts of a request in flight.
@@ -25,6 +26,8 @@ const THROTTLE_AFTER: Duration = Duration::from_secs(3);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// Between the faults, the load of the host is measured once an operation has been refused for this long.
 const SUSPECT_NS: u64 = 2_000_000_000;
+/// A healthy cluster that serves too little for this long, on an overloaded host, would not pass after its faults either.
+const TOO_SLOW_AFTER: Duration = Duration::from_secs(20);
 const EXISTING: &str = "the load of an existing cluster's machines is unknown";
 
 /// What the wait depends on.
@@ -77,6 +80,38 @@ impl ServiceWait<'_> {
                     .max_by_key(Unserved::severity);
             }
         }
+    }
+
+    /// Returns only if the host is too slow for the test, which is decided before its first fault. The result is for how long.
+    pub(super) async fn too_slow(&self, test: &Test) -> Duration {
+        let mut suspected = None;
+        // An accelerated run is repeated at a lower speed instead.
+        while test.speed.is_real() && !test.is_driverless() && self.journal.facts().faults.is_empty() {
+            sleep(SAMPLE_INTERVAL).await;
+            let is_served = !self.is_timing_out(test);
+            suspected = match suspected.filter(|_| !is_served && !self.journal.has_crash()) {
+                Some((since, overload)) => Some((since, sample(overload).await)),
+                None => (!is_served).then(|| (Instant::now(), self.measure_overload())),
+            };
+            if let Some((since, Ok(overload))) = &suspected
+                && since.elapsed() >= TOO_SLOW_AFTER
+                && (overload.share() >= OVERLOAD_MAX || overload.is_starved())
+            {
+                return since.elapsed();
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Whether an operation keeps timing out at a node, or timeouts leave too few successes for a pass.
+    fn is_timing_out(&self, test: &Test) -> bool {
+        let cutoff_ns = self.load.pen.clock().now_ns().saturating_sub(SUSPECT_NS);
+        let (_, pending) = self.load.unserved(self.cluster, self.view, cutoff_ns);
+        let is_short = !self.load.served.has(test.ok_ops_min(), test.weights());
+        pending
+            .iter()
+            .any(|it| it.failures > 0 && it.last_failure.cause == Cause::Timeout)
+            || is_short && self.load.service.has_timeouts()
     }
 
     /// Waits, and returns what is still pending then. `recovery` is what the statuses of the nodes have shown.

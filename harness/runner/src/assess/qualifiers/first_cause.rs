@@ -4,12 +4,12 @@ use splitbrain_reports::results::RunResults;
 
 use crate::assess::Recording;
 use crate::assess::names::{HISTORY_CHECKED, SPEED_SUSTAINED, TARGETS_RUNNING, UNDECIDED};
-use crate::assess::rules::completeness;
+use crate::assess::rules::{completeness, host_capacity};
 
 pub(super) fn apply(run: &Recording, results: &mut RunResults) {
     let (gaps, evidence) = (&mut results.assessment.gaps, &mut results.evidence);
     let is_starved = gaps.iter().any(|it| it.name == SPEED_SUSTAINED);
-    if let Some(cause) = completeness::gap(run) {
+    if let Some(cause) = completeness::gap(run).or_else(|| host_capacity::gap(run)) {
         gaps.retain(|it| *it == cause || it.name == UNDECIDED && cause.name != HISTORY_CHECKED);
     } else if is_starved {
         // A later run that sustains its speed closes only the gaps that starvation can cause.

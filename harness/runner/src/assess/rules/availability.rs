@@ -19,6 +19,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         && facts.crashes.is_empty()
         && facts.corrupt_response.is_none()
         && completeness::is_history_intact(run)
+        && facts.host_too_slow.is_none()
         && !run.is_interrupted();
     let mut outcomes = match served.shortfall(required) {
         None => Vec::new(),

@@ -14,7 +14,13 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     let omitted = run.test.nemesis.iter().filter(|kind| !scheduled.contains(kind));
     let (problems, advice) = match run.test.omission.is_some() {
         true => (
-            vec!["the later faults were omitted, because the cluster did not recover from one".to_owned()],
+            vec![
+                match run.faults.is_empty() {
+                    true => "no fault was injected, because the cluster did not serve all its clients",
+                    false => "the later faults were omitted, because the cluster did not recover from one",
+                }
+                .to_owned(),
+            ],
             "if it recovers slowly, raise --recovery-time and --failover-time",
         ),
         false => (

@@ -17,6 +17,7 @@ mod faults_scheduled;
 mod faults_took_effect;
 mod final_reads;
 mod group_failover;
+pub(super) mod host_capacity;
 mod limits;
 mod one_way_failover;
 pub(super) mod reach;
@@ -40,6 +41,7 @@ type Rule = fn(&Recording) -> Vec<Outcome>;
 /// be consequences of its own.
 pub(super) const ALL: &[Rule] = &[
     completeness::check,
+    host_capacity::check,
     errors::check,
     limits::check,
     claims::check,
