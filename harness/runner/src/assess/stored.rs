@@ -12,6 +12,7 @@ use super::{Assessed, assess, decision};
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
+use crate::recording::Facts;
 use crate::report::{redraw, write};
 use crate::store::{RunDirectory, secrets};
 
@@ -97,14 +98,14 @@ pub fn completed(run: &RunDirectory) -> Result<RunResults> {
 /// The gap of a run whose history has lost operations since it had these results.
 ///
 /// # Errors
-/// [`Failure::Input`] if its configuration cannot be read.
+/// [`Failure::Input`] if its configuration or its record cannot be read.
 pub fn truncation(run: &RunDirectory, results: &RunResults) -> Result<Option<Gap>> {
     let (ops, test) = (&results.ops, Test::read(&run.test_json())?);
-    // An indeterminate operation may have no completion.
-    Ok(completeness::truncation(
-        count_events(&test, run),
-        ops.total + ops.ok + ops.fail,
-    ))
+    // Without a record, only a lower bound is known, because an indeterminate operation may have no completion.
+    let recorded = Facts::read(run)?
+        .tally
+        .map_or(ops.total + ops.ok + ops.fail, |it| it.events());
+    Ok(completeness::truncation(count_events(&test, run), recorded))
 }
 
 /// Writes the report of a run, and its other derived files if its results are missing. Stored results are never replaced, because

@@ -179,7 +179,8 @@ mod tests {
         assert_eq!(compare(&reads, None), Comparison::default());
         let difference = compare(&reads, Some(Version(12)))
             .mismatches
-            .pop()
+            .into_iter()
+            .next()
             .map(|it| it.sentence);
         assert_eq!(
             difference.as_deref(),
@@ -200,7 +201,11 @@ mod tests {
     #[test]
     fn two_values_of_one_version_always_differ() {
         let reads = [read("n1", Some(7), 9), read("n2", Some(5), 9)];
-        let difference = compare(&reads, None).mismatches.pop().map(|it| it.sentence);
+        let difference = compare(&reads, None)
+            .mismatches
+            .into_iter()
+            .next()
+            .map(|it| it.sentence);
         assert_eq!(
             difference.as_deref(),
             Some("of key 3, n1 showed 7 at version 9 and n2 showed 5 at version 9")

@@ -40,6 +40,11 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// The number of invocations and completions.
+    pub(crate) fn events(&self) -> u64 {
+        self.invoked + self.ok + self.fail + self.info
+    }
+
     /// Ops that have begun but not ended.
     #[must_use]
     pub fn open(&self) -> u64 {

@@ -3,9 +3,22 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const PHASES: [&str; 14] = [
-    "output", "fetch", "config", "store", "history", "logs", "cluster", "load", "faults", "suite", "check",
-    "verdict", "report", "run",
+const PHASES: [&str; 15] = [
+    "output",
+    "fetch",
+    "config",
+    "store",
+    "history",
+    "recording",
+    "logs",
+    "cluster",
+    "load",
+    "faults",
+    "suite",
+    "check",
+    "report",
+    "assess",
+    "run",
 ];
 
 /// The path and the text of each file below a directory.

@@ -63,15 +63,7 @@ fn a_run_without_faults_passes_and_stores_all_files() {
     fs::remove_file(run.join("report.html")).unwrap();
     workspace.expect("report store/latest", 0);
     assert!(run.join("report.html").is_file());
-
-    // A run that was killed has no results.
     workspace.expect("check store/latest", 0);
-    fs::remove_file(run.join("results.json")).unwrap();
-    assert!(
-        workspace
-            .expect("check store/latest", 3)
-            .contains("did not finish")
-    );
 }
 
 /// Asserts that a run passes, and that it injected, confirmed and healed a fault of each kind.
@@ -288,6 +280,37 @@ fn a_killed_harness_leaves_a_readable_history_and_no_process() {
     assert_eq!(check.status.code(), Some(0), "{}", support::said(&check));
     let report: serde_json::Value = serde_json::from_slice(&check.stdout).unwrap();
     assert!(report["ops"].as_u64().unwrap() > 100, "{report}");
+    assert_contains(
+        &workspace.expect("check store/latest", 3),
+        &["the run was killed"],
+    );
+}
+
+#[test]
+fn the_violation_of_a_killed_run_can_be_reported_and_repeated() {
+    let workspace = Workspace::with_fault_until_others_serve("partition one 500ms 2800ms n1");
+    let load = "--read-mode follower-local --consistency linearizable --keys 1 --schedule faults.toml --time-limit 4s";
+    workspace.run(load, 1);
+    // A kill leaves a prefix of the record, and no derived file.
+    let record = workspace.read("store/latest/record.jsonl");
+    workspace.write(
+        "store/latest/record.jsonl",
+        &record[..record.find("load-ended").unwrap()],
+    );
+    for name in ["results.json", "report.html", "schedule.toml"] {
+        fs::remove_file(workspace.path("store/latest").join(name)).unwrap();
+    }
+    workspace.expect("report store/latest", 0);
+    let results = workspace.results();
+    assert_eq!(
+        (results.verdict, results.interrupted),
+        (RunVerdict::Violation, true)
+    );
+    assert!(workspace.path("store/latest/schedule.toml").is_file());
+    assert_contains(
+        &workspace.expect("repro store/latest --runs 1", 1),
+        &["1 of 1 run reproduced"],
+    );
 }
 
 #[test]

@@ -152,9 +152,9 @@ fn what_is_no_failed_run_is_refused_with_what_to_do() {
             &["test.json:"],
         ),
         (
-            "never-judged",
+            "killed",
             |run| fs::remove_file(run.join("results.json")).unwrap(),
-            &["results.json", "the run was never checked"],
+            &["has no verdict", "the run was killed"],
         ),
         (
             "no-run",

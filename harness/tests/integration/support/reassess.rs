@@ -25,6 +25,15 @@ pub fn assert_reproducible(directory: &Path) {
         let results =
             || RunResults::from_json(&fs::read_to_string(run.join("results.json")).unwrap()).unwrap();
         let original = results();
+        // More memory can close this gap.
+        if original
+            .assessment
+            .gaps
+            .iter()
+            .any(|it| it.name == "history-checked")
+        {
+            continue;
+        }
         for name in DERIVED {
             let _ = fs::remove_file(run.join(name));
         }

@@ -56,7 +56,5 @@ pub(super) fn is_history_intact(run: &Recording) -> bool {
 }
 
 fn recorded_events(run: &Recording) -> u64 {
-    run.facts
-        .tally
-        .map_or(0, |it| it.invoked + it.ok + it.fail + it.info)
+    run.facts.tally.map_or(0, |it| it.events())
 }

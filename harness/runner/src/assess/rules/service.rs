@@ -278,7 +278,7 @@ mod tests {
     fn outcome_of(test: &Test, change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
         let violate =
             |reason: &str| findings::of_claim(&SERVICE.broken("raft", reason.to_owned(), Vec::new()));
-        unserved(change).outcome(test, &[], violate)
+        unserved(change).outcome(test, std::slice::from_ref(&test.store), violate)
     }
 
     fn unserved(change: impl FnOnce(&mut Unserved)) -> Unserved {
