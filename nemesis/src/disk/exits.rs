@@ -1,6 +1,7 @@
 //! Which exits of a node a disk fault explains.
 
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use super::content::Content;
 use super::{DATA, Disk, ROOT};
@@ -44,8 +45,12 @@ impl Disk {
         (state.corrupted.then_some(Cause::Corruption)).or(has_rejected.then_some(Cause::DiskError))
     }
 
-    /// Calls `visit` with the path and the content of each file that one of these patterns names.
-    pub(crate) fn visit_logs(&self, patterns: &[PathBuf], mut visit: impl FnMut(PathBuf, &Content)) {
+    /// Calls `visit` with the path, the content and the modification time of each file that one of these patterns names.
+    pub(crate) fn visit_logs(
+        &self,
+        patterns: &[PathBuf],
+        mut visit: impl FnMut(PathBuf, &Content, SystemTime),
+    ) {
         if patterns.is_empty() {
             return;
         }
@@ -53,10 +58,10 @@ impl Disk {
         let data = state.image.find(ROOT, DATA.as_ref());
         for (ino, path) in data.into_iter().flat_map(|data| state.image.files_below(data)) {
             let path = directory.join(path);
-            if let Ok(file) = state.image.file(ino)
+            if let (Ok(file), Ok(inode)) = (state.image.file(ino), state.image.get(ino))
                 && patterns.iter().any(|pattern| matches_log(pattern, &path))
             {
-                visit(path, &file.now);
+                visit(path, &file.now, inode.attributes.modified);
             }
         }
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use super::log_tail::{OUTPUT_BYTES, all_lines, select_tail};
 use crate::disk::Disk;
@@ -25,8 +26,8 @@ impl LogMark {
         let files = patterns.iter().flat_map(|pattern| expand(pattern));
         let mut lengths = BTreeMap::from_iter(files.map(|file| (file.clone(), length(&file))));
         if let Some(disk) = disk {
-            disk.visit_logs(&on_disk, |file, content| {
-                _ = lengths.insert(file, content.len() as u64)
+            disk.visit_logs(&on_disk, |file, content, _| {
+                lengths.insert(file, content.len() as u64);
             });
         }
         Self {
@@ -42,7 +43,7 @@ impl LogMark {
         let mut lines =
             Vec::from_iter(files.flat_map(|file| all_lines(&file, self.start(&file, length(&file)))));
         if let Some(disk) = disk {
-            disk.visit_logs(&self.on_disk, |file, content| {
+            disk.visit_logs(&self.on_disk, |file, content, _| {
                 let end = content.len() as u64;
                 let start = self.start(&file, end).max(end.saturating_sub(OUTPUT_BYTES));
                 let bytes = content.read(start as usize, (end - start) as usize);
@@ -50,6 +51,18 @@ impl LogMark {
             });
         }
         lines
+    }
+
+    /// When one of its files was last modified.
+    pub(super) fn modified(&self, disk: Option<&Disk>) -> Option<SystemTime> {
+        let files = self.patterns.iter().flat_map(|pattern| expand(pattern));
+        let mut last = files
+            .filter_map(|file| fs::metadata(file).ok()?.modified().ok())
+            .max();
+        if let Some(disk) = disk {
+            disk.visit_logs(&self.on_disk, |_, _, modified| last = last.max(Some(modified)));
+        }
+        last
     }
 
     /// Where the new lines of a file begin. One that has shrunk was rotated or truncated.

@@ -43,19 +43,46 @@ fn modified(logs: &LogFiles) -> [Option<SystemTime>; 2] {
     files(logs).map(|path| fs::metadata(path).and_then(|it| it.modified()).ok())
 }
 
-/// Whether stdout and stderr were written recently enough to give the reason for an exit.
-pub(super) fn has_recent_lines(logs: &LogFiles) -> [bool; 2] {
-    let (since, sizes) = (splitbrain_clock::host_time() - REPORT_TIME, end(logs));
-    [0, 1].map(|stream| sizes[stream] > 0 && modified(logs)[stream] >= Some(since))
+/// The last lines of a process that has exited, in its output and in its log files.
+pub(super) struct LastLines {
+    output: Vec<String>,
+    logged: Vec<String>,
+    /// When each was last written, unless it has no lines.
+    written: [Option<SystemTime>; 2],
 }
 
-/// The last lines of the output, and of what was `logged` to other files. Those come last, unless a crash report or a recent line of
-/// stderr is the more likely reason for an exit.
-pub(super) fn with_logged(output: Vec<String>, logged: &[String], has_recent_stderr: bool) -> Vec<String> {
-    let logged = logged[logged.len().saturating_sub(TAIL_LINES / 2)..].to_vec();
-    match has_recent_stderr || crash_report(&output).is_some() {
-        true => [logged, output].concat(),
-        false => [output, logged].concat(),
+impl LastLines {
+    pub(super) fn new(
+        output: Vec<String>,
+        logs: &LogFiles,
+        logged: Vec<String>,
+        logged_at: Option<SystemTime>,
+    ) -> Self {
+        let output_at = modified(logs).into_iter().max().flatten();
+        let written = [
+            output_at.filter(|_| !output.is_empty()),
+            logged_at.filter(|_| !logged.is_empty()),
+        ];
+        Self {
+            output,
+            logged,
+            written,
+        }
+    }
+
+    /// Whether they are too old to give the reason for an exit at this time.
+    pub(super) fn are_old(&self, now: SystemTime) -> bool {
+        self.written.iter().flatten().all(|at| *at + REPORT_TIME < now)
+    }
+
+    /// The lines that were written last come last, unless the output has a crash report.
+    pub(super) fn merge(mut self) -> Vec<String> {
+        self.logged
+            .drain(..self.logged.len().saturating_sub(TAIL_LINES / 2));
+        match self.written[0] > self.written[1] || crash_report(&self.output).is_some() {
+            true => [self.logged, self.output].concat(),
+            false => [self.output, self.logged].concat(),
+        }
     }
 }
 
@@ -166,14 +193,22 @@ mod tests {
     }
 
     #[test]
-    fn a_log_file_gives_the_reason_unless_the_output_does() {
-        let last = |output: &str, has_recent_stderr| {
-            with_logged(vec![output.to_owned()], &["logged".to_owned()], has_recent_stderr)
-                .pop()
-                .unwrap()
+    fn the_last_writer_gives_the_reason_unless_the_output_has_a_crash_report() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let lines = |output: &str, output_at| LastLines {
+            output: vec![output.to_owned()],
+            logged: vec!["logged".to_owned()],
+            written: [Some(at(output_at)), Some(at(10))],
         };
-        assert_eq!(last("listening", false), "logged");
-        assert_eq!(last("cannot open", true), "cannot open");
-        assert_eq!(last("panic: unreachable", false), "panic: unreachable");
+        assert_eq!(lines("listening", 1).merge(), ["listening", "logged"]);
+        assert_eq!(lines("cannot open", 11).merge(), ["logged", "cannot open"]);
+        assert_eq!(
+            lines("panic: unreachable", 9).merge(),
+            ["logged", "panic: unreachable"]
+        );
+        assert_eq!(
+            [11, 13].map(|now| lines("listening", 1).are_old(at(now))),
+            [false, true]
+        );
     }
 }

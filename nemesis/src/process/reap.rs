@@ -2,7 +2,7 @@
 
 use super::group::Group;
 use super::message::Message;
-use super::output::{has_recent_lines, with_logged};
+use super::output::LastLines;
 use super::{
     Cause, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
     UnexpectedExit, descendants,
@@ -134,11 +134,11 @@ impl NodeProcess {
         status: ExitStatus,
         output: Vec<String>,
     ) -> UnexpectedExit {
-        let logged = self.other_logs_at_start.lines(self.disk.as_ref());
-        let [has_recent_stdout, has_recent_stderr] = has_recent_lines(&self.logs);
-        let is_silent = logged.is_empty() && !has_recent_stdout && !has_recent_stderr
-            || self.disk.as_ref().is_some_and(Disk::has_silent_node);
-        let mut last_lines = with_logged(output, &logged, has_recent_stderr);
+        let (files, disk) = (&self.other_logs_at_start, self.disk.as_ref());
+        let lines = LastLines::new(output, &self.logs, files.lines(disk), files.modified(disk));
+        let is_silent =
+            lines.are_old(splitbrain_clock::host_time()) || disk.is_some_and(Disk::has_silent_node);
+        let mut last_lines = lines.merge();
         let was_denied = matches!(&self.state, State::Up { denied, .. } if !denied.is_empty())
             && self.memory_restored.is_none_or(|at| at.elapsed() < 2 * LATE_EXIT);
         // The last lines may precede the injection, and omit the other logs.
