@@ -120,7 +120,11 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
     let folder = RunDirectory::open(&options.run)?;
-    let was = stored::completed(&folder)?;
+    // Only `--same-nodes` needs a derived file, and the run may be read-only.
+    let was = match options.same_nodes {
+        true => stored::completed(&folder)?,
+        false => stored::results(&folder)?,
+    };
     let mut test = Test::read(&folder.test_json())?;
     crate::system_files::restore(
         &mut test,

@@ -49,6 +49,45 @@ pub fn fault(fault: FaultRecord) -> FaultRecord {
     }
 }
 
+/// The faults of a run that has only `nemesis.jsonl`, because it was killed before runs had a record.
+#[must_use]
+pub fn faults(events: &[NemesisEvent]) -> Vec<FaultRecord> {
+    let mut faults = BTreeMap::new();
+    for event in events.iter().cloned() {
+        match event {
+            NemesisEvent::Start {
+                time,
+                fault: id,
+                kind,
+                variant,
+                nodes,
+            } => {
+                faults.insert(
+                    id,
+                    FaultRecord {
+                        id,
+                        kind,
+                        variant,
+                        nodes,
+                        start_ns: time,
+                        ..FaultRecord::default()
+                    },
+                );
+            }
+            NemesisEvent::Stop {
+                time,
+                fault: id,
+                proven,
+                evidence,
+            } if let Some(fault) = faults.get_mut(&id) => {
+                (fault.stop_ns, fault.proven, fault.evidence) = (Some(time), proven, evidence);
+            }
+            _ => {}
+        }
+    }
+    faults.into_values().map(fault).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -87,43 +126,4 @@ mod tests {
         };
         assert_eq!(read(&current), current);
     }
-}
-
-/// The faults of a run that has only `nemesis.jsonl`, because it was killed before runs had a record.
-#[must_use]
-pub fn faults(events: &[NemesisEvent]) -> Vec<FaultRecord> {
-    let mut faults = BTreeMap::new();
-    for event in events.iter().cloned() {
-        match event {
-            NemesisEvent::Start {
-                time,
-                fault: id,
-                kind,
-                variant,
-                nodes,
-            } => {
-                faults.insert(
-                    id,
-                    FaultRecord {
-                        id,
-                        kind,
-                        variant,
-                        nodes,
-                        start_ns: time,
-                        ..FaultRecord::default()
-                    },
-                );
-            }
-            NemesisEvent::Stop {
-                time,
-                fault: id,
-                proven,
-                evidence,
-            } if let Some(fault) = faults.get_mut(&id) => {
-                (fault.stop_ns, fault.proven, fault.evidence) = (Some(time), proven, evidence);
-            }
-            _ => {}
-        }
-    }
-    faults.into_values().map(fault).collect()
 }

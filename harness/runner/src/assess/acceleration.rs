@@ -92,8 +92,8 @@ impl Acceleration {
 
     /// That of a stored run, if it was accelerated.
     #[must_use]
-    pub fn stored(folder: &RunDirectory) -> Option<Self> {
-        serde_json::from_str(&std::fs::read_to_string(folder.speed()).ok()?).ok()
+    pub fn stored(directory: &RunDirectory) -> Option<Self> {
+        serde_json::from_str(&std::fs::read_to_string(directory.speed()).ok()?).ok()
     }
 
     pub(crate) fn condition(&self) -> Condition {

@@ -83,7 +83,7 @@ pub(super) fn count_events(test: &Test, directory: &RunDirectory) -> u64 {
         input.consume(length);
     }
     // Only a history of registers has a header.
-    lines.saturating_sub(test.ops().is_none().into())
+    lines.saturating_sub(test.workload().is_ok_and(|it| it.ops.is_none()).into())
 }
 
 /// Checks the history with the model program of `test`. It is `None` if the history is empty or unreadable, which [`examine`] reports.

@@ -30,6 +30,7 @@ use splitbrain_reports::results::RunResults;
 use self::acceleration::Acceleration;
 use self::recording::Recording;
 use crate::failure::Result;
+use crate::recording::Facts;
 use crate::store::RunDirectory;
 pub(crate) use history::check_with_program;
 
@@ -45,7 +46,12 @@ pub(crate) struct Assessed {
 /// # Errors
 /// If its configuration or its record cannot be read, or its system is unknown. A problem with any other file is part of the results.
 pub(crate) fn assess(directory: &RunDirectory) -> Result<Assessed> {
-    Recording::open(directory).map(evaluate)
+    assess_facts(directory, Facts::read(directory)?)
+}
+
+/// The same with facts that its record lacks, because they could not be written.
+pub(crate) fn assess_facts(directory: &RunDirectory, facts: Facts) -> Result<Assessed> {
+    Recording::open(directory, facts).map(evaluate)
 }
 
 fn evaluate(run: Recording) -> Assessed {

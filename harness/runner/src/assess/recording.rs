@@ -37,11 +37,11 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    pub(super) fn open(directory: &RunDirectory) -> Result<Self> {
+    pub(super) fn open(directory: &RunDirectory, facts: Facts) -> Result<Self> {
         let test = Test::read(&directory.test_json())?;
         test.workload()?;
         Node::display_from(test.first_node());
-        let (facts, mut errors) = (Facts::read(directory)?, Vec::new());
+        let mut errors = Vec::new();
         let examined = examine(&test, directory, &facts, &mut errors)?;
         let mut run = Self::new(test, facts, examined)?;
         match read_nemesis(&directory.nemesis()) {
@@ -58,7 +58,7 @@ impl Recording {
             match Journals::of(&run.test, directory).summarize(ops, counterexample) {
                 Ok(messages) => run.messages = Some(messages),
                 Err(error) => {
-                    errors.push(crate::failure::host("reading the message journals", &error).to_string())
+                    errors.push(crate::failure::host("reading the message journals", &error).to_string());
                 }
             }
         }
@@ -102,7 +102,9 @@ impl Recording {
             self.test.speed.factor(),
             self.facts.load.demand.unwrap_or_default(),
         );
-        (speed > 1).then(|| Acceleration::new(speed, demand, self.facts.setting.cpus))
+        // The speed cannot have caused an error in building the cluster.
+        let has_cluster = !self.facts.is_finished || self.facts.teardown.duration.is_some();
+        (speed > 1 && has_cluster).then(|| Acceleration::new(speed, demand, self.facts.setting.cpus))
     }
 
     /// The directories that messages may name, and that differ between the runs of one bug. `recorded` is the run's or its store.

@@ -19,7 +19,7 @@ use crate::store::{RunDirectory, secrets};
 impl Assessed {
     /// Writes the derived files. Returns the errors, which prevent a pass but hide no violation.
     pub(crate) fn store(&mut self, directory: &RunDirectory, mut errors: Vec<String>) -> Vec<String> {
-        // The output of nodes and clients was masked when it was recorded, but an error in reading a file may quote anything.
+        // Events are masked when they are written, but errors and facts that were never written may quote a secret.
         self.results = secrets::masked_results(std::mem::take(&mut self.results));
         let (run, results) = (&self.run, &mut self.results);
         let (test, plots) = (&run.test, directory.plots());
@@ -33,7 +33,8 @@ impl Assessed {
         if let Some(acceleration) = &self.acceleration {
             files.push((
                 directory.speed(),
-                serde_json::to_string(acceleration).expect("it is plain data"),
+                secrets::masked_document(serde_json::to_value(acceleration).expect("it is plain data"))
+                    .to_string(),
             ));
         }
         if !test.schedule.events.is_empty() {

@@ -194,7 +194,7 @@ impl Journal {
                 });
             }
             conductor::Event::Missed { id, reason } => {
-                self.record(Event::MissedTrigger { fault: id, reason })
+                self.record(Event::MissedTrigger { fault: id, reason });
             }
             conductor::Event::Died { death, .. } => {
                 tracing::error!("{death}");

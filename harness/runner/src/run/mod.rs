@@ -29,6 +29,7 @@ use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use serde::Serialize;
 use splitbrain_nemesis::host_feature::HostFeature;
@@ -39,7 +40,7 @@ use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime::{self, Runtime};
 
 use crate::assess::acceleration::{Acceleration, FasterRun};
-use crate::assess::{self, assess};
+use crate::assess::{self, assess, assess_facts};
 use crate::cluster::container;
 use crate::cluster::deployment::Kind;
 use crate::config::test_file::{Test, node_names};
@@ -294,8 +295,14 @@ fn inside(
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
-    let (ended, mut errors) = record_run(test, folder, faster_run, &runtime)?;
-    let mut assessed = assess(folder)?;
+    let journal = Journal::create(folder)?;
+    let ended = record_run(test, folder, &journal, faster_run, &runtime);
+    let mut errors = Vec::from_iter(journal.finish());
+    let mut assessed = match errors.is_empty() {
+        true => assess(folder)?,
+        // A full disk must not hide a finding.
+        false => assess_facts(folder, journal.facts().clone())?,
+    };
     let packets = ended.as_ref().ok().and_then(|it| it.packets.as_ref());
     errors.extend(
         capture::write(folder, &assessed, packets)
@@ -318,43 +325,38 @@ fn inside(
     Ok(exit.worst(signal.unwrap_or(Exit::Pass)))
 }
 
-/// Executes the run, and completes its record. Also returns the error if that cannot be written.
+/// Executes the run. Its error is recorded too.
 fn record_run(
     test: &Test,
     folder: &RunDirectory,
+    journal: &Arc<Journal>,
     faster_run: Option<&FasterRun>,
     runtime: &Runtime,
-) -> Result<(Result<Ended>, Vec<String>)> {
-    let journal = Journal::create(folder)?;
+) -> Result<Ended> {
     journal.record(Event::Began(record::setting(test, folder, faster_run)));
     let exempt = test.spec().map_or(0, |file| file.group_nodes(false));
     let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
-    let limits = Limits::from_environment()?.enforce(folder, &logged)?;
+    let limits = Limits::from_environment().and_then(|limits| limits.enforce(folder, &logged));
+    let limits = limits.inspect_err(|failure| journal.record_error(failure))?;
     let ended = shown_logs::show_during(test, folder, || {
-        runtime.block_on(record::record(test, folder, &journal, faster_run.is_some()))
+        runtime.block_on(record::record(test, folder, journal, faster_run.is_some()))
     });
-    journal.record_all(
-        ended
-            .as_ref()
-            .err()
-            .map(|failure| Event::Error(failure.to_string())),
-    );
+    let ended = ended.inspect_err(|failure| journal.record_error(failure));
     if let Err(error) = store::secrets::erase(folder) {
         journal.record_error(format!(
             "secrets cannot be removed from the run's files: {error}; delete the run"
         ));
     }
     journal.record_all(limits.finish().into_iter().map(Event::Note));
-    if let Ok(Ended { test, .. }) = &ended
-        && !test.is_driverless()
-    {
+    let ended = ended?;
+    if !test.is_driverless() {
         output::note("checking the history");
-        let check = test
-            .has_own_workload()
-            .then(|| assess::check_with_program(test, folder, &journal.facts()));
-        journal.record_all(check.flatten().map(Event::ModelCheck));
     }
-    Ok((ended, Vec::from_iter(journal.finish())))
+    if test.has_own_workload() {
+        let check = assess::check_with_program(&ended.test, folder, &journal.facts());
+        journal.record_all(check.map(Event::ModelCheck));
+    }
+    Ok(ended)
 }
 
 /// What `--json` prints: the results, and where all else of the run is.

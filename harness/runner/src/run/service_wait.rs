@@ -86,8 +86,13 @@ impl ServiceWait<'_> {
     pub(super) async fn too_slow(&self, test: &Test) -> Duration {
         let mut suspected = None;
         // An accelerated run is repeated at a lower speed instead.
-        while test.speed.is_real() && !test.is_driverless() && self.journal.facts().faults.is_empty() {
+        while test.speed.is_real() && !test.is_driverless() {
             sleep(SAMPLE_INTERVAL).await;
+            if self.load.events.get().is_some_and(Events::is_injecting)
+                || !self.journal.facts().faults.is_empty()
+            {
+                break;
+            }
             let is_served = !self.is_timing_out(test);
             suspected = match suspected.filter(|_| !is_served && !self.journal.has_crash()) {
                 Some((since, overload)) => Some((since, sample(overload).await)),

@@ -32,7 +32,7 @@ impl Stage<'_> {
         let ready = self.become_ready(view, watchers).await;
         if !ready.inspect_err(|_| {
             self.journal
-                .record_all(self.start_error(view).map(Event::StartFailed))
+                .record_all(self.start_error(view).map(Event::StartFailed));
         })? {
             return Ok(false);
         }

@@ -25,15 +25,15 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 /// The gap that explains all others, if the run has one.
 pub(in crate::assess) fn gap(run: &Recording) -> Option<Gap> {
     let (facts, examined) = (&run.facts, &run.examined);
-    if let Some(shortage) = &examined.shortage {
-        Some(Gap::new(HISTORY_CHECKED, shortage, None))
-    } else if !facts.is_finished {
+    if !facts.is_finished {
         let advice = "repeat it with `splitbrain repro`".to_owned();
         Some(Gap::new(
             RUN_FINISHED,
             "the run was killed, or is still in progress",
             Some(advice),
         ))
+    } else if let Some(shortage) = &examined.shortage {
+        Some(Gap::new(HISTORY_CHECKED, shortage, None))
     } else {
         let interruption = facts
             .is_interrupted

@@ -15,7 +15,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let mut outcomes = conditions(terms_reported(&run.test, &run.nemesis));
     if let Some(first) = all.iter().position(|it| it.is_violation).map(|at| all.remove(at)) {
         outcomes.extend(violation(&ELECTION, &run.test.system, &first.sentence, |it| {
-            it.time_ns = Some(first.time_ns)
+            it.time_ns = Some(first.time_ns);
         }));
     }
     outcomes.extend(

@@ -32,7 +32,12 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     });
     outcomes.extend(match outcome {
         RuleOutcome::Held => None,
-        RuleOutcome::Violated(finding) => Some(Outcome::Finding(finding)),
+        RuleOutcome::Violated(mut finding) => {
+            if run.facts.load_end_ns.is_none() {
+                finding.mark_unconfirmed("the run ended before its final recovery time was known");
+            }
+            Some(Outcome::Finding(finding))
+        }
         RuleOutcome::NotChecked(gap) => Some(Outcome::Gap(gap)),
         RuleOutcome::OutOfScope(limit) => Some(Outcome::Limit(limit)),
     });

@@ -18,6 +18,8 @@ use splitbrain_reports::results::{RunResults, RunVerdict};
 use tempfile::TempDir;
 
 use super::{assess, stored};
+use crate::config::Speed;
+use crate::config::test_file::Test;
 use crate::history::read_json_lines;
 use crate::recording::{Cause, Comparison, Event, Failure, Mismatch, Pending, Repetition, Setting, Unserved};
 use crate::store::{RunDirectory, compaction};
@@ -171,7 +173,6 @@ fn a_killed_run_has_the_findings_that_it_recorded() {
     }];
     for (event, kind) in [
         (Event::Crash(crash()), FindingKind::Crash),
-        (outage(0.0), FindingKind::Liveness),
         (
             Event::Replicas(Comparison {
                 compared: 1,
@@ -200,6 +201,24 @@ fn a_killed_run_has_the_findings_that_it_recorded() {
         );
         assert_eq!(results.verdict, kind.verdict());
     }
+}
+
+#[test]
+fn lost_service_of_a_killed_run_is_unconfirmed() {
+    let run = Run::of("failover").edit(|events| {
+        events.truncate(
+            events
+                .iter()
+                .position(|it| matches!(it, Event::Service(_)))
+                .unwrap(),
+        );
+        events.push(outage(0.0));
+    });
+    let results = run.results();
+    assert_eq!(
+        (results.verdict, results.assessment.findings[0].kind),
+        (RunVerdict::Unknown, FindingKind::Liveness)
+    );
 }
 
 #[test]
@@ -310,6 +329,9 @@ fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
     let run = Run::of("failover")
         .edit(|events| *events = vec![began, Event::Error("no network".to_owned()), Event::Finished]);
     fs::remove_file(run.directory().history()).unwrap();
+    let mut test = Test::read(&run.directory().test_json()).unwrap();
+    test.speed = Speed::Times(4);
+    fs::write(run.directory().test_json(), test.to_json()).unwrap();
     let assessment = run.results().assessment;
     assert_eq!(Vec::from_iter(assessment.runs()), [Path::new("faster")]);
     assert_eq!(assessment.errors, ["no network"]);
