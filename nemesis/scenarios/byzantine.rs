@@ -2,11 +2,13 @@
 
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::Nodes;
-use splitbrain_nemesis::schedule::{FaultVariant, TraitorVariant};
+use splitbrain_nemesis::schedule::{FaultSpec, TraitorVariant};
 
 use crate::cluster::Cluster;
 use crate::single_faults::{build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Target;
 
 pub(crate) fn traitor() -> Outcome {
     let cluster = Cluster::start(4)?;
@@ -17,7 +19,7 @@ pub(crate) fn traitor() -> Outcome {
         (TraitorVariant::One, true),
         (TraitorVariant::Third, false),
     ] {
-        let mut fault = build(FaultVariant::Traitor(variant), 7);
+        let mut fault = build(FaultSpec::new(FaultKind::Traitor, Target::Traitor(variant)), 7);
         fault.set_up(arena)?;
         let liars = fault.start(arena)?;
         ensure!(liars.len() == variant.liars(4), "{variant:?}: {liars:?} lie");

@@ -9,7 +9,7 @@ use splitbrain_nemesis::faults;
 use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
 use splitbrain_nemesis::network::{Channel, Endpoint};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultSpec, ScheduledFault};
 
 use crate::cluster::Cluster;
 use crate::single_faults::{build, ensure_confirmed, milliseconds};
@@ -20,7 +20,7 @@ const NO_LEADERS: fn() -> Vec<Node> = Vec::new;
 fn scheduled(shape: CutShape, seed: u64, nodes: Vec<Node>) -> ScheduledFault {
     ScheduledFault {
         id: 0,
-        variant: FaultVariant::Cut(shape),
+        variant: FaultSpec::cut(shape),
         start_ms: 0,
         stop_ms: 1,
         when: None,
@@ -65,7 +65,7 @@ pub(crate) fn cut() -> Outcome {
                 "{shape}: {node} is cut off from its clients"
             );
         }
-        let partition = FaultVariant::Partition(PartitionShape::Halves);
+        let partition = FaultSpec::partition(PartitionShape::Halves);
         overlapping_partition(&cluster, partition, || {
             ensure_confirmed(&fault.evidence_during(arena)?)
         })?;
@@ -83,11 +83,7 @@ pub(crate) fn cut() -> Outcome {
 }
 
 /// Runs `work` during a partition, which must also be confirmed.
-fn overlapping_partition(
-    cluster: &Cluster,
-    variant: FaultVariant,
-    work: impl FnOnce() -> Outcome,
-) -> Outcome {
+fn overlapping_partition(cluster: &Cluster, variant: FaultSpec, work: impl FnOnce() -> Outcome) -> Outcome {
     let arena = cluster.arena(&NO_LEADERS);
     let mut partition = build(variant, 3);
     partition.start(arena)?;
@@ -146,7 +142,7 @@ pub(crate) fn clients() -> Outcome {
 pub(crate) fn flapping() -> Outcome {
     let cluster = Cluster::start(3)?;
     let (nodes, arena) = (cluster.nodes(), cluster.arena(&NO_LEADERS));
-    let mut fault = build(FaultVariant::Cut(CutShape::Flapping), 4);
+    let mut fault = build(FaultSpec::cut(CutShape::Flapping), 4);
     fault.set_up(arena)?;
     let targets = fault.start(arena)?;
     let (mut down, mut up) = (BTreeSet::new(), BTreeSet::new());

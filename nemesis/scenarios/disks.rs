@@ -11,13 +11,15 @@ use splitbrain_nemesis::disk::{Model, Mount};
 use splitbrain_nemesis::faults::{self, Fault};
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{NodeState, Nodes};
-use splitbrain_nemesis::schedule::{FaultVariant, FileCorruption, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultSpec, FileCorruption, Schedule, ScheduledFault};
 
 use crate::cluster::Cluster;
 use crate::node::{LOG_BYTES, send_request};
 use crate::schedules::{proven, run};
 use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Target;
 
 /// Sends a log request to a node, and returns the resulting length of its log.
 fn log(cluster: &Cluster, node: Node, request: &str) -> Result<usize, Box<dyn Error>> {
@@ -62,13 +64,13 @@ pub(crate) fn power() -> Outcome {
     log(&cluster, LEADER, "sync")?;
     let all = log(&cluster, LEADER, "append 500")?;
     ensure!(all == LOG_BYTES + 1500, "{all} bytes were written");
-    let mut kill = build(FaultVariant::Kill(NodeSet::Primaries), 1);
+    let mut kill = build(FaultKind::Kill.at(NodeSet::Primaries), 1);
     inject_at_leader(&cluster, kill.as_mut())?;
     heal(&cluster, kill.as_mut())?;
     let after_kill = log(&cluster, LEADER, "length")?;
     ensure!(after_kill == all, "a kill left {after_kill} of {all} bytes");
 
-    let mut power = build(FaultVariant::Power(NodeSet::Primaries), 1);
+    let mut power = build(FaultKind::Power.at(NodeSet::Primaries), 1);
     inject_at_leader(&cluster, power.as_mut())?;
     heal(&cluster, power.as_mut())?;
     let kept = log(&cluster, LEADER, "length")?;
@@ -79,10 +81,10 @@ pub(crate) fn power() -> Outcome {
 
     // A cluster-wide power failure also affects a node that is already down.
     log(&cluster, LEADER, "append 7")?;
-    let mut kill = build(FaultVariant::Kill(NodeSet::Primaries), 1);
+    let mut kill = build(FaultKind::Kill.at(NodeSet::Primaries), 1);
     inject_at_leader(&cluster, kill.as_mut())?;
     log(&cluster, Node(1), "append 7")?;
-    let mut power = build(FaultVariant::Power(NodeSet::All), 1);
+    let mut power = build(FaultKind::Power.at(NodeSet::All), 1);
     let arena = cluster.arena(&leader);
     ensure!(
         power.start(arena)? == [Node(1), Node(3)],
@@ -118,7 +120,7 @@ pub(crate) fn torn_write() -> Outcome {
     for seed in 0..4 {
         let synced = log(&cluster, Node(1), "sync")?;
         let all = log(&cluster, Node(1), "append 1000")?;
-        let mut fault = build(FaultVariant::TornWrite(NodeSet::All), seed);
+        let mut fault = build(FaultKind::TornWrite.at(NodeSet::All), seed);
         let arena = cluster.arena(&everyone);
         fault.start(arena)?;
         heal(&cluster, fault.as_mut())?;
@@ -153,8 +155,8 @@ pub(crate) fn refusing() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
     let arena = cluster.arena(&leader);
     for (variant, words) in [
-        (FaultVariant::DiskFull(NodeSet::Primaries), "No space left"),
-        (FaultVariant::DiskError(NodeSet::Primaries), "Input/output error"),
+        (FaultKind::DiskFull.at(NodeSet::Primaries), "No space left"),
+        (FaultKind::DiskError.at(NodeSet::Primaries), "Input/output error"),
     ] {
         // A node is not restarted if none of its requests was rejected.
         let pid = cluster.wait_until_responds(LEADER)?;
@@ -220,7 +222,7 @@ pub(crate) fn surviving() -> Outcome {
     let disk = cluster.processes.disk(LEADER).ok_or("there is no disk")?;
     for keeps_serving in [true, false] {
         let pid = cluster.wait_until_responds(LEADER)?;
-        let mut fault = build(FaultVariant::DiskFull(NodeSet::Primaries), 1);
+        let mut fault = build(FaultKind::DiskFull.at(NodeSet::Primaries), 1);
         inject_at_leader(&cluster, fault.as_mut())?;
         // The disk counts the requests of every process but this one as the node's.
         let mut touch = std::process::Command::new("touch");
@@ -244,7 +246,7 @@ pub(crate) fn surviving() -> Outcome {
 /// The node's own syncs are delayed, and a power failure can interrupt one.
 pub(crate) fn slow_disk() -> Outcome {
     let cluster = Cluster::start_on_disks(3)?;
-    let mut fault = build(FaultVariant::SlowDisk(NodeSet::Primaries), 1);
+    let mut fault = build(FaultKind::SlowDisk.at(NodeSet::Primaries), 1);
     inject_at_leader(&cluster, fault.as_mut())?;
     log(&cluster, LEADER, "append 10")?;
     let since = Instant::now();
@@ -281,7 +283,7 @@ pub(crate) fn corrupt_file() -> Outcome {
         let before = cluster.wait_until_responds(node)?;
         let mut fault = faults::build(&ScheduledFault {
             id: 0,
-            variant: FaultVariant::CorruptFile(variant),
+            variant: FaultSpec::new(FaultKind::CorruptFile, Target::Log(variant)),
             start_ms: 0,
             stop_ms: 1,
             when: None,
@@ -320,7 +322,7 @@ pub(crate) fn unnoticed() -> Outcome {
     let schedule = Schedule {
         events: vec![ScheduledFault {
             id: 0,
-            variant: FaultVariant::CorruptFile(FileCorruption::OneTruncated),
+            variant: FaultSpec::new(FaultKind::CorruptFile, Target::Log(FileCorruption::OneTruncated)),
             start_ms: 0,
             stop_ms: 1,
             when: None,

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{DelayVariant, FaultKind, FaultVariant, LinksVariant};
+use splitbrain_nemesis::schedule::{DelayVariant, FaultKind, FaultSpec, LinksVariant};
 
 use crate::cluster::Cluster;
 use crate::node::send_request;
 use crate::single_faults::{build, ensure_confirmed, milliseconds};
 use crate::{Outcome, ensure};
+use splitbrain_nemesis::schedule::Target;
 
 const LEADER: Node = Node(2);
 const PORT: u16 = 9_000;
@@ -96,10 +97,10 @@ fn request_ms(cluster: &Cluster, a: Node, b: Node) -> Option<f64> {
 }
 
 /// Whether a stream shows the effect of a variant.
-fn is_impaired(variant: FaultVariant, seen: &Stream) -> bool {
+fn is_impaired(variant: FaultSpec, seen: &Stream) -> bool {
     let is_complete = seen.arrived == COUNT as usize;
-    match variant {
-        FaultVariant::Delay(variant) => {
+    match (variant.kind(), variant.target()) {
+        (_, Target::Delay(variant)) => {
             let least_ms = match variant {
                 DelayVariant::AllLinks => 40,
                 DelayVariant::LeaderLinks => 80,
@@ -110,11 +111,11 @@ fn is_impaired(variant: FaultVariant, seen: &Stream) -> bool {
                 && seen.copies == 0
                 && seen.time >= Duration::from_millis(least_ms)
         }
-        FaultVariant::Reorder(_) => is_complete && seen.overtaken > 0 && seen.copies == 0,
-        FaultVariant::Duplicate(_) => is_complete && (20..90).contains(&seen.copies),
-        FaultVariant::Corrupt(_) => (150..COUNT as usize).contains(&seen.arrived) && seen.copies == 0,
+        (FaultKind::Reorder, _) => is_complete && seen.overtaken > 0 && seen.copies == 0,
+        (FaultKind::Duplicate, _) => is_complete && (20..90).contains(&seen.copies),
+        (FaultKind::Corrupt, _) => (150..COUNT as usize).contains(&seen.arrived) && seen.copies == 0,
         // Of 200 datagrams of 1,000 bytes, those that would be queued for more than 200 ms are dropped.
-        FaultVariant::Slow(_) => seen.arrived < 100 && seen.time >= Duration::from_millis(100),
+        (FaultKind::Slow, _) => seen.arrived < 100 && seen.time >= Duration::from_millis(100),
         _ => false,
     }
 }
@@ -166,7 +167,7 @@ pub(crate) fn impair(kind: &str) -> Outcome {
                 "{variant} elsewhere: {seen:?}"
             );
         }
-        if variant == FaultVariant::Delay(DelayVariant::AllLinks) {
+        if variant == FaultSpec::delay(DelayVariant::AllLinks) {
             // On a busy machine, the request may time out.
             let is_short = request_ms(&cluster, LEADER, Node(1)).is_some_and(|request_ms| request_ms < 160.0);
             ensure!(!is_short, "{variant}: two round trips took less than 160 ms");
@@ -176,7 +177,7 @@ pub(crate) fn impair(kind: &str) -> Outcome {
             "{variant}: clients are affected too"
         );
 
-        let mut cut = build(FaultVariant::Partition(PartitionShape::IsolatedLeader), 1);
+        let mut cut = build(FaultSpec::partition(PartitionShape::IsolatedLeader), 1);
         cut.start(arena)?;
         let start = Instant::now();
         let evidence = fault.evidence_during(arena)?;
@@ -210,11 +211,11 @@ pub(crate) fn impair_together() -> Outcome {
     let arena = cluster.arena(&leader);
     let mut parts = Vec::new();
     for variant in [
-        FaultVariant::Delay(DelayVariant::AllLinks),
-        FaultVariant::Duplicate(LinksVariant::AllLinks),
-        FaultVariant::Slow(LinksVariant::AllLinks),
-        FaultVariant::Corrupt(LinksVariant::LeaderLinks),
-        FaultVariant::Reorder(LinksVariant::AllLinks),
+        FaultSpec::delay(DelayVariant::AllLinks),
+        FaultSpec::new(FaultKind::Duplicate, Target::Links(LinksVariant::AllLinks)),
+        FaultSpec::new(FaultKind::Slow, Target::Links(LinksVariant::AllLinks)),
+        FaultSpec::new(FaultKind::Corrupt, Target::Links(LinksVariant::LeaderLinks)),
+        FaultSpec::new(FaultKind::Reorder, Target::Links(LinksVariant::AllLinks)),
     ] {
         let mut fault = build(variant, 1);
         fault.start(arena)?;

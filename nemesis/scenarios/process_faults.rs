@@ -8,12 +8,13 @@ use std::time::{Duration, Instant};
 use splitbrain_nemesis::faults;
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{NodeState, Nodes};
-use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+use splitbrain_nemesis::schedule::ScheduledFault;
 
 use crate::cluster::Cluster;
 use crate::node::{PORT, TIMEOUT, send_request};
 use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
+use splitbrain_nemesis::schedule::FaultKind;
 
 /// A process exits on SIGTERM, or is killed if it ignores the signal. In both cases it is restarted.
 pub(crate) fn terminate() -> Outcome {
@@ -32,7 +33,7 @@ pub(crate) fn terminate() -> Outcome {
             .collect::<Result<Vec<u32>, _>>()?;
         let mut fault = faults::build(&ScheduledFault {
             id: 0,
-            variant: FaultVariant::Terminate(set),
+            variant: FaultKind::Terminate.at(set),
             start_ms: 0,
             stop_ms: 1_000,
             when: None,
@@ -83,7 +84,7 @@ pub(crate) fn crash_loop() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
     let before = cluster.wait_until_responds(LEADER)?;
-    let mut fault = build(FaultVariant::CrashLoop(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::CrashLoop.at(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     let mut seen = vec![before];
@@ -99,7 +100,7 @@ pub(crate) fn crash_loop() -> Outcome {
         thread::sleep(Duration::from_millis(1));
     }
     ensure_confirmed(&fault.evidence_during(arena)?)?;
-    let mut kill = build(FaultVariant::Kill(NodeSet::All), 1);
+    let mut kill = build(FaultKind::Kill.at(NodeSet::All), 1);
     kill.start(arena)?;
     thread::sleep(Duration::from_millis(250));
     fault.keep_up(arena)?;
@@ -121,7 +122,7 @@ pub(crate) fn slow_cpu() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
     let pid = cluster.wait_until_responds(LEADER)?;
-    let mut fault = build(FaultVariant::SlowCpu(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::SlowCpu.at(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     // Sample the process state in /proc, independently of the fault's own evidence.
@@ -134,7 +135,7 @@ pub(crate) fn slow_cpu() -> Outcome {
     ensure!((50..200).contains(&stopped), "stopped in {stopped} of 200 looks");
     ensure_confirmed(&fault.evidence_during(arena)?)?;
 
-    let mut pause = build(FaultVariant::Pause(NodeSet::Primaries), 1);
+    let mut pause = build(FaultKind::Pause.at(NodeSet::Primaries), 1);
     ensure!(pause.start(arena)? == leader(), "the leader was not paused");
     thread::sleep(Duration::from_millis(300));
     ensure_confirmed(&pause.evidence_during(arena)?)?;
@@ -175,7 +176,7 @@ pub(crate) fn memory() -> Outcome {
     };
 
     let mut spared = connect()?;
-    let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::Memory.at(NodeSet::Primaries), 2);
     fault.set_up(arena)?;
     ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     ensure_confirmed(&fault.evidence_during(arena)?)?;
@@ -188,7 +189,7 @@ pub(crate) fn memory() -> Outcome {
     ensure!(cluster.ping(LEADER) == Some(pid), "it did not live on");
 
     let mut stream = connect()?;
-    let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::Memory.at(NodeSet::Primaries), 2);
     fault.start(arena)?;
     ensure!(
         take(&mut stream).map_or(true, |reply| reply.is_empty()),
@@ -216,7 +217,7 @@ pub(crate) fn memory() -> Outcome {
     for _ in 0..30 {
         cluster.processes.kill(LEADER)?;
         cluster.processes.start(LEADER)?;
-        let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+        let mut fault = build(FaultKind::Memory.at(NodeSet::Primaries), 2);
         fault.start(arena)?;
         thread::sleep(Duration::from_millis(5));
         ensure_confirmed(&fault.evidence_during(arena)?)?;
@@ -229,7 +230,7 @@ pub(crate) fn memory() -> Outcome {
     cluster.wait_until_responds(LEADER)?;
 
     // The message is on stdout, and the exit follows the fault.
-    let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::Memory.at(NodeSet::Primaries), 2);
     let mut stream = connect()?;
     fault.start(arena)?;
     stream.write_all(b"print out of memory\n")?;
@@ -243,7 +244,7 @@ pub(crate) fn memory() -> Outcome {
     cluster.wait_until_responds(LEADER)?;
 
     // An exit without an out-of-memory message since the injection is a crash.
-    let mut fault = build(FaultVariant::Memory(NodeSet::Primaries), 2);
+    let mut fault = build(FaultKind::Memory.at(NodeSet::Primaries), 2);
     let mut stream = connect()?;
     let logs = cluster.processes.logs(LEADER).ok_or("it has no logs")?;
     let mut stderr = std::fs::File::options().append(true).open(logs.stderr)?;

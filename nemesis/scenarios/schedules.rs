@@ -10,7 +10,7 @@ use splitbrain_nemesis::conductor::{
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{NodeState, Nodes};
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Intervals, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Schedule, ScheduledFault};
 
 use crate::cluster::Cluster;
 use crate::node::send_request;
@@ -27,7 +27,7 @@ fn leader() -> Vec<Node> {
     vec![Node(1)]
 }
 
-fn fault(id: u32, variant: FaultVariant, start_ms: u64, stop_ms: u64) -> ScheduledFault {
+fn fault(id: u32, variant: FaultSpec, start_ms: u64, stop_ms: u64) -> ScheduledFault {
     ScheduledFault {
         id,
         variant,
@@ -200,10 +200,10 @@ pub(crate) fn interrupt() -> Outcome {
     let minute = 60_000;
     let schedule = Schedule {
         events: vec![
-            fault(0, FaultVariant::Partition(PartitionShape::Halves), 0, minute),
-            fault(1, FaultVariant::Kill(NodeSet::Minority), 1, minute),
-            fault(2, FaultVariant::Pause(NodeSet::One), 2, minute),
-            fault(3, FaultVariant::Pause(NodeSet::One), minute, 2 * minute),
+            fault(0, FaultSpec::partition(PartitionShape::Halves), 0, minute),
+            fault(1, FaultKind::Kill.at(NodeSet::Minority), 1, minute),
+            fault(2, FaultKind::Pause.at(NodeSet::One), 2, minute),
+            fault(3, FaultKind::Pause.at(NodeSet::One), minute, 2 * minute),
         ],
         ..Schedule::default()
     };
@@ -226,9 +226,9 @@ pub(crate) fn in_order() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
         events: vec![
-            fault(0, FaultVariant::Partition(PartitionShape::Halves), 0, 100),
-            fault(1, FaultVariant::Kill(NodeSet::All), 100, 500),
-            fault(2, FaultVariant::Pause(NodeSet::One), 800, 1_200),
+            fault(0, FaultSpec::partition(PartitionShape::Halves), 0, 100),
+            fault(1, FaultKind::Kill.at(NodeSet::All), 100, 500),
+            fault(2, FaultKind::Pause.at(NodeSet::One), 800, 1_200),
         ],
         ..Schedule::default()
     };
@@ -245,15 +245,15 @@ pub(crate) fn in_order() -> Outcome {
 /// With `alone`, an isolated leader keeps running while all other nodes are killed.
 pub(crate) fn alone() -> Outcome {
     let cluster = Cluster::start(5)?;
-    let isolated = FaultVariant::Partition(PartitionShape::IsolatedLeader);
+    let isolated = FaultSpec::partition(PartitionShape::IsolatedLeader);
     let schedule = Schedule {
         events: vec![
             ScheduledFault {
                 alone: true,
                 ..fault(0, isolated, 0, 1_500)
             },
-            fault(1, FaultVariant::Kill(NodeSet::All), 300, 900),
-            fault(2, FaultVariant::Kill(NodeSet::All), 1_800, 2_200),
+            fault(1, FaultKind::Kill.at(NodeSet::All), 300, 900),
+            fault(2, FaultKind::Kill.at(NodeSet::All), 1_800, 2_200),
         ],
         ..Schedule::default()
     };
@@ -292,8 +292,8 @@ pub(crate) fn unexpected_exit() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
         events: vec![
-            fault(0, FaultVariant::Partition(PartitionShape::Halves), 0, 400),
-            fault(1, FaultVariant::Kill(NodeSet::All), 600, 700),
+            fault(0, FaultSpec::partition(PartitionShape::Halves), 0, 400),
+            fault(1, FaultKind::Kill.at(NodeSet::All), 600, 700),
         ],
         ..Schedule::default()
     };
@@ -326,9 +326,9 @@ pub(crate) fn broken() -> Outcome {
     let cluster = Cluster::start(3)?;
     let schedule = Schedule {
         events: vec![
-            fault(0, FaultVariant::Pause(NodeSet::One), 0, 60_000),
-            fault(1, FaultVariant::Partition(PartitionShape::Halves), 50, 60_000),
-            fault(2, FaultVariant::Kill(NodeSet::One), 100, 200),
+            fault(0, FaultKind::Pause.at(NodeSet::One), 0, 60_000),
+            fault(1, FaultSpec::partition(PartitionShape::Halves), 50, 60_000),
+            fault(2, FaultKind::Kill.at(NodeSet::One), 100, 200),
         ],
         ..Schedule::default()
     };

@@ -15,11 +15,12 @@ use splitbrain_nemesis::process::{
     ClockCommand, ClockControl, ClockReading, Killed, Memory, NodeProcesses, NodeState, Nodes, ProcessError,
     ThreadStates, Throttle,
 };
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, LossVariant, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, LossVariant, ScheduledFault};
 
 use crate::cluster::Cluster;
 use crate::node::THREADS;
 use crate::{Outcome, ensure};
+use splitbrain_nemesis::schedule::Target;
 
 pub(crate) const LEADER: Node = Node(2);
 
@@ -27,7 +28,7 @@ pub(crate) fn leader() -> Vec<Node> {
     vec![LEADER]
 }
 
-pub(crate) fn build(variant: FaultVariant, seed: u64) -> Box<dyn Fault> {
+pub(crate) fn build(variant: FaultSpec, seed: u64) -> Box<dyn Fault> {
     faults::build(&ScheduledFault {
         id: 0,
         variant,
@@ -145,7 +146,7 @@ pub(crate) fn partition() -> Outcome {
     for shape in PartitionShape::ALL {
         for seed in 0..2 {
             let grudge = shape.grudge(&nodes, &leader(), &mut ChaCha8Rng::seed_from_u64(seed));
-            let mut fault = build(FaultVariant::Partition(shape), seed);
+            let mut fault = build(FaultSpec::partition(shape), seed);
             fault.set_up(arena)?;
             let start = Instant::now();
             let targets = fault.start(arena)?;
@@ -208,7 +209,7 @@ pub(crate) fn loss() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
     for variant in LossVariant::ALL {
-        let mut fault = build(FaultVariant::Loss(variant), 1);
+        let mut fault = build(FaultSpec::new(FaultKind::Loss, Target::Loss(variant)), 1);
         fault.set_up(arena)?;
         let start = Instant::now();
         let targets = fault.start(arena)?;
@@ -230,7 +231,7 @@ pub(crate) fn loss() -> Outcome {
             variant.name()
         );
 
-        let mut cut = build(FaultVariant::Partition(PartitionShape::IsolatedLeader), 1);
+        let mut cut = build(FaultSpec::partition(PartitionShape::IsolatedLeader), 1);
         cut.start(arena)?;
         let start = Instant::now();
         let evidence = fault.evidence_during(arena)?;
@@ -270,7 +271,7 @@ pub(crate) fn kill() -> Outcome {
     let arena = cluster.arena(&leader);
     for (set, size) in [(NodeSet::Primaries, 1), (NodeSet::Majority, 2), (NodeSet::All, 3)] {
         let before: Vec<Option<u32>> = cluster.nodes().iter().map(|node| cluster.ping(*node)).collect();
-        let mut fault = build(FaultVariant::Kill(set), 5);
+        let mut fault = build(FaultKind::Kill.at(set), 5);
         fault.set_up(arena)?;
         let targets = fault.start(arena)?;
         ensure!(
@@ -299,7 +300,7 @@ pub(crate) fn kill() -> Outcome {
     for node in cluster.nodes() {
         cluster.processes.kill(node)?;
     }
-    let mut fault = build(FaultVariant::Kill(NodeSet::All), 5);
+    let mut fault = build(FaultKind::Kill.at(NodeSet::All), 5);
     ensure!(fault.start(arena)?.is_empty(), "the dead were killed");
     ensure!(
         !fault.evidence_during(arena)?.is_proof(),
@@ -318,7 +319,7 @@ pub(crate) fn pause() -> Outcome {
     let arena = cluster.arena(&leader);
     for (set, size) in [(NodeSet::Primaries, 1), (NodeSet::Minority, 1), (NodeSet::All, 3)] {
         let before: Vec<Option<u32>> = cluster.nodes().iter().map(|node| cluster.ping(*node)).collect();
-        let mut fault = build(FaultVariant::Pause(set), 6);
+        let mut fault = build(FaultKind::Pause.at(set), 6);
         fault.set_up(arena)?;
         let targets = fault.start(arena)?;
         ensure!(
@@ -381,7 +382,7 @@ pub(crate) fn clock() -> Outcome {
             // The width of the bounds is the round-trip time of the readings, which grows on a busy machine.
             let gained = read_clock(&cluster, node)?.gained_since(&before);
             // A busy machine may sleep for longer.
-            let (low, high) = match variant.name() {
+            let (low, high) = match variant.name().as_str() {
                 "one-fast" => (50.0, 400.0),
                 "leader-slow" => (-400.0, -50.0),
                 "one-ahead" => (500.0, 500.0),
@@ -424,9 +425,9 @@ pub(crate) fn overlap() -> Outcome {
     let cluster = Cluster::start(3)?;
     let arena = cluster.arena(&leader);
     let all = [
-        FaultVariant::Pause(NodeSet::Primaries),
-        FaultVariant::Kill(NodeSet::Primaries),
-        FaultVariant::Partition(PartitionShape::IsolatedLeader),
+        FaultKind::Pause.at(NodeSet::Primaries),
+        FaultKind::Kill.at(NodeSet::Primaries),
+        FaultSpec::partition(PartitionShape::IsolatedLeader),
     ];
     for order in [[0, 1, 2], [0, 2, 1], [2, 0, 1]] {
         for reverse in [false, true] {
@@ -449,7 +450,7 @@ pub(crate) fn overlap() -> Outcome {
     }
     // The leader is down, so another node is paused.
     cluster.processes.kill(LEADER)?;
-    let mut fault = build(FaultVariant::Pause(NodeSet::Primaries), 1);
+    let mut fault = build(FaultKind::Pause.at(NodeSet::Primaries), 1);
     let targets = fault.start(arena)?;
     ensure!(
         targets.len() == 1 && targets != leader(),
@@ -465,12 +466,9 @@ pub(crate) fn leaderless() -> Outcome {
     let no_leaders = Vec::new;
     let arena = cluster.arena(&no_leaders);
     for (variant, done) in [
-        (
-            FaultVariant::Partition(PartitionShape::IsolatedLeader),
-            "isolated",
-        ),
-        (FaultVariant::Kill(NodeSet::Primaries), "killed"),
-        (FaultVariant::Pause(NodeSet::Primaries), "paused"),
+        (FaultSpec::partition(PartitionShape::IsolatedLeader), "isolated"),
+        (FaultKind::Kill.at(NodeSet::Primaries), "killed"),
+        (FaultKind::Pause.at(NodeSet::Primaries), "paused"),
     ] {
         let mut fault = build(variant, 3);
         let targets = fault.start(arena)?;
@@ -578,7 +576,7 @@ pub(crate) fn late() -> Outcome {
         nodes: &nodes,
         ..cluster.arena(&leader)
     };
-    let mut fault = build(FaultVariant::Pause(NodeSet::Primaries), 1);
+    let mut fault = build(FaultKind::Pause.at(NodeSet::Primaries), 1);
     ensure!(fault.start(arena)? == leader(), "the fault missed the leader");
     ensure!(
         cluster.ping(LEADER).is_none(),

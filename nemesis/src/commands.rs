@@ -10,7 +10,7 @@ pub struct Target {
     /// The fault's number in the schedule.
     pub fault: u32,
     /// `partition`, `kill`, `pause`, or the name of an action.
-    pub name: &'static str,
+    pub name: String,
     /// The node.
     pub node: Node,
     /// In a partition, the nodes whose packets it drops.

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::{Value, json};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::{MutantInfo, System, Venue};
 
 use crate::catalog;
@@ -236,7 +236,7 @@ fn faults() -> Listing {
         // Some variants exist only in large clusters.
         kind.variants(usize::MAX)
             .into_iter()
-            .chain(FaultVariant::wipes().into_iter().filter(|it| it.kind() == kind))
+            .chain(FaultSpec::WIPES.into_iter().filter(|it| it.kind() == kind))
             .map(|variant| variant.name())
             .collect::<Vec<_>>()
             .join(", ")

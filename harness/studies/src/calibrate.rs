@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::RunResults;
 
 use crate::units::Span;
@@ -20,7 +20,7 @@ const DURATION_MS: u64 = 500;
 pub(crate) const ATTEMPTS: u64 = 2;
 
 /// The faults of a run: `variant`, which removes the leader, held for up to `wait`. `attempt` counts from 1.
-pub(crate) fn schedule(variant: FaultVariant, wait: Duration, attempt: u64) -> Schedule {
+pub(crate) fn schedule(variant: FaultSpec, wait: Duration, attempt: u64) -> Schedule {
     // The first of two faults is healed early, which disturbs a slow failover. A single one is held for the whole wait.
     let starts_ms = STARTS_MS.into_iter().skip(usize::from(attempt > 1));
     let fault = |(id, start_ms): (u32, u64)| ScheduledFault {

@@ -27,7 +27,7 @@ use crate::faults::minority_corruption::revert_and_restart;
 use crate::faults::{self, Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
 use crate::process::{NodeState, ProcessError, UnexpectedExit};
-use crate::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault, Trigger};
+use crate::schedule::{FaultKind, FaultSpec, Schedule, ScheduledFault, Trigger};
 
 /// The interval at which nodes are polled between faults.
 const WATCH_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,7 +43,7 @@ pub enum Event {
         /// The fault's number in the schedule.
         id: u32,
         /// The fault's type and variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
         /// The affected nodes.
         nodes: Vec<Node>,
         /// When injection began. No part of the fault was active earlier.
@@ -104,7 +104,7 @@ pub enum ConductError {
         /// The fault's number in the schedule.
         id: u32,
         /// The fault's type and variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
         /// The cause.
         #[source]
         source: FaultError,

@@ -7,7 +7,8 @@ use crate::events::Fired;
 use crate::groups::NodeGroup;
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{FaultKind, FaultVariant, Naming, ScheduledFault, Selector, Trigger, split_group};
+use crate::schedule::Target;
+use crate::schedule::{FaultKind, Naming, ScheduledFault, Selector, Trigger, split_group};
 
 /// The state of the cluster that selectors refer to.
 #[derive(Default)]
@@ -51,15 +52,15 @@ impl Conductor<'_> {
             matches!(part.state, PartState::InForce { .. }) && part.event.stop_ms > self.healed_by_ms
         };
         for Part { event, nodes, .. } in self.parts.iter().filter(is_active) {
-            match event.variant.unscoped() {
-                FaultVariant::Hold(hold) if hold.is_of_one_link() => selection.receivers.extend(nodes.last()),
-                FaultVariant::Hold(hold) => {
+            match event.variant.target() {
+                Target::Hold(hold) if hold.is_of_one_link() => selection.receivers.extend(nodes.last()),
+                Target::Hold(hold) => {
                     selection.faulty.extend(nodes);
                     selection
                         .receivers
                         .extend(nodes.iter().filter(|_| hold.directions() == (false, true)));
                 }
-                other if other.stops().is_some() || other.kind().parts_nodes() => {
+                _ if event.variant.unscoped().stops().is_some() || event.variant.kind().parts_nodes() => {
                     selection.faulty.extend(nodes);
                 }
                 _ => {}
@@ -180,6 +181,7 @@ impl Selection {
 
 #[cfg(test)]
 mod tests {
+    use crate::schedule::FaultSpec;
     use std::time::Duration;
 
     use super::*;
@@ -261,8 +263,8 @@ mod tests {
                 )
             };
             let (kill, hold) = (
-                FaultVariant::Kill(NodeSet::One),
-                FaultVariant::Hold(HoldVariant::One),
+                FaultKind::Kill.at(NodeSet::One),
+                FaultSpec::hold(HoldVariant::One),
             );
             assert_eq!(targets(kill, None), Some(vec![Node(3)]));
             assert_eq!(targets(kill, Some("peer")), Some(vec![Node(2)]));

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::faults::{Arena, Evidence};
 use crate::node::Node;
-use crate::schedule::{FaultKind, FaultVariant};
+use crate::schedule::FaultKind;
 
 /// How long a stopped fault may take to end once all others are healed. A healthy cluster elects a leader and reaches
 /// agreement within a second or two.
@@ -225,7 +225,7 @@ impl Conductor<'_> {
                 // A fault from another crate must show both that it took effect and that it ended.
                 Ok(seen)
                     if seen == Evidence::default()
-                        && matches!(part.event.variant.base(), FaultVariant::Custom(..)) =>
+                        && matches!(part.event.variant.kind(), FaultKind::Custom(_)) =>
                 {
                     let missing =
                         "it reported no evidence; add some in both `evidence_during` and `evidence_after`";

@@ -15,6 +15,7 @@ pub use reads::CorruptedFile;
 use reads::Reads;
 
 use crate::process::matches_log;
+use crate::schedule::corruption::Corruption;
 
 /// The most file data that is held in memory, for one file, one rollback or the changes that can be reverted.
 pub(crate) const BYTES_MAX: u64 = 256 << 20;
@@ -120,7 +121,7 @@ impl DataDirectory {
     /// Replaces the `original` contents of a file, and checks the result. The node must be down.
     pub(crate) fn corrupt(
         &self,
-        variant: &'static str,
+        variant: Corruption,
         file: &Path,
         original: Contents,
         corrupted: Contents,
@@ -178,7 +179,13 @@ mod tests {
     fn flip(data: &DataDirectory, file: &str, offset: u64) {
         let original = data.read(file.as_ref()).unwrap().unwrap();
         let corrupted = original.flipped(offset, 0);
-        data.corrupt("flip", file.as_ref(), original, corrupted).unwrap();
+        data.corrupt(
+            Corruption::named("minority-bit-flip").unwrap(),
+            file.as_ref(),
+            original,
+            corrupted,
+        )
+        .unwrap();
     }
 
     #[test]

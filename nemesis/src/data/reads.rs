@@ -12,6 +12,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use crate::schedule::corruption::Corruption;
 use nix::sys::statfs::{FUSE_SUPER_MAGIC, fstatfs};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
@@ -21,7 +22,7 @@ pub struct CorruptedFile {
     /// Its path from the data directory.
     pub path: PathBuf,
     /// The name of the fault's variant.
-    pub variant: &'static str,
+    pub variant: Corruption,
     /// Whether the node read it while it was corrupted.
     pub was_read: bool,
 }
@@ -30,7 +31,7 @@ pub struct CorruptedFile {
 #[derive(Debug)]
 struct Watch {
     path: PathBuf,
-    variants: BTreeSet<&'static str>,
+    variants: BTreeSet<Corruption>,
     /// The open file, if reads update its access time.
     file: Option<File>,
     /// Some corrupted bytes, which show whether a modification has replaced them.
@@ -58,7 +59,7 @@ pub(super) struct Reads {
     inotify: Option<OwnedFd>,
     /// By watch descriptor, which identifies an inode.
     watches: BTreeMap<i32, Watch>,
-    was_read: BTreeMap<(PathBuf, &'static str), bool>,
+    was_read: BTreeMap<(PathBuf, Corruption), bool>,
     /// Whether the node can have noticed a corruption without a read that is observable.
     is_inconclusive: bool,
 }
@@ -88,7 +89,7 @@ impl Reads {
         &mut self,
         root: &Path,
         path: &Path,
-        variant: &'static str,
+        variant: Corruption,
         (is_resized, sample): (bool, Option<Sample>),
     ) -> io::Result<()> {
         let failed = |errno| {
@@ -214,9 +215,9 @@ impl Reads {
 
     pub(super) fn files(&mut self) -> Vec<CorruptedFile> {
         self.update();
-        let file = |((path, variant), was_read): (&(PathBuf, &'static str), &bool)| CorruptedFile {
+        let file = |((path, variant), was_read): (&(PathBuf, Corruption), &bool)| CorruptedFile {
             path: path.clone(),
-            variant,
+            variant: *variant,
             was_read: *was_read,
         };
         self.was_read.iter().map(file).collect()
@@ -235,7 +236,12 @@ mod tests {
         let path = root.path().join("lock");
         std::fs::write(&path, "data").unwrap();
         reads
-            .watch(root.path(), Path::new("lock"), "bit-flip", (false, None))
+            .watch(
+                root.path(),
+                Path::new("lock"),
+                Corruption::named("minority-bit-flip").unwrap(),
+                (false, None),
+            )
             .unwrap();
         let times = FileTimes::new()
             .set_accessed(SystemTime::now())

@@ -6,15 +6,34 @@
 use std::sync::mpsc::{Receiver, TryRecvError};
 
 use super::aim::{find_leaders, leader_timeout};
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::actions::{Actions, REJECTED, Response};
 use crate::node::Node;
 use crate::process::NodeState;
 use crate::rng;
+use crate::schedule::ANY_ACTION;
+use crate::schedule::Name;
+use crate::schedule::Target;
 use crate::schedule::{ScheduledFault, Selector};
 
+pub(super) const ACTION: Definition = Definition {
+    name: "action",
+    summary: "an administrative action of the system, such as a compaction; the variant is its name",
+    stream: 35,
+    disruption: Disruption::Indirect,
+    needs: &[],
+    targets: || vec![Target::Action(Name::checked(ANY_ACTION))],
+    build: |fault| match fault.variant.target() {
+        Target::Action(name) => Box::new(Action::new(name, fault)),
+        _ => unlisted(fault),
+    },
+};
+
 pub(super) struct Action {
-    name: &'static str,
+    name: Name,
     scheduled: ScheduledFault,
     node: Option<Node>,
     is_stopped: bool,
@@ -30,7 +49,7 @@ fn actions(arena: Arena<'_>) -> Result<&dyn Actions, FaultError> {
 }
 
 impl Action {
-    pub(super) fn new(name: &'static str, scheduled: &ScheduledFault) -> Self {
+    pub(super) fn new(name: Name, scheduled: &ScheduledFault) -> Self {
         Self {
             name,
             scheduled: scheduled.clone(),
@@ -43,7 +62,7 @@ impl Action {
 
     /// A running node in the role that the action needs. Failing that, the system gets to reject the action at another node.
     pub(super) fn choose(&self, arena: Arena<'_>) -> Result<Option<Node>, FaultError> {
-        let (selector, mut all) = actions(arena)?.targets(self.name);
+        let (selector, mut all) = actions(arena)?.targets(&self.name);
         let members = arena.members();
         all.retain(|node| members.contains(node));
         rng::shuffle(&mut all, &mut rng::from_seed(self.scheduled.seed));
@@ -77,7 +96,7 @@ impl Fault for Action {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let actions = actions(arena)?;
         self.node = self.choose(arena)?;
-        self.pending = self.node.map(|node| actions.start(self.name, node));
+        self.pending = self.node.map(|node| actions.start(&self.name, node));
         Ok(self.node.into_iter().collect())
     }
 
@@ -94,7 +113,7 @@ impl Fault for Action {
             }
             // An action that timed out may have taken effect, so it is reverted whatever the response.
             self.pending = match self.responses.len() {
-                1 => actions(arena)?.revert(self.name, node),
+                1 => actions(arena)?.revert(&self.name, node),
                 _ => None,
             };
         }

@@ -9,8 +9,7 @@ use super::{Arena, Evidence, FaultError};
 use crate::node::{Node, NodeSet, names};
 use crate::process::NodeState;
 use crate::rng;
-use crate::schedule::handles::AddedVariant;
-use crate::schedule::{FaultVariant, ScheduledFault};
+use crate::schedule::{FaultSpec, ScheduledFault};
 
 /// The longest time for which a fault that targets the leader waits for one. An election takes less, unless it cannot
 /// succeed.
@@ -20,9 +19,9 @@ const LEADER_POLL: Duration = Duration::from_millis(20);
 /// Chooses the nodes that a fault targets.
 pub struct Aim {
     /// The variant and the seed of the fault.
-    pub(super) variant: FaultVariant,
+    pub(super) variant: FaultSpec,
     pub(super) seed: u64,
-    set: NodeSet,
+    pub(super) set: NodeSet,
     /// If it names nodes, they override `set`.
     scheduled: ScheduledFault,
     rng: ChaCha8Rng,
@@ -34,6 +33,17 @@ pub struct Aim {
 }
 
 impl Aim {
+    /// The aim at the set of nodes of a fault. One without a set targets the leader or one random node.
+    pub(super) fn of(scheduled: &ScheduledFault) -> Self {
+        let target = scheduled.variant.target();
+        let single = if target.is_leader() {
+            NodeSet::Primaries
+        } else {
+            NodeSet::One
+        };
+        Self::new(target.node_set().unwrap_or(single), scheduled)
+    }
+
     pub(super) fn new(set: NodeSet, scheduled: &ScheduledFault) -> Self {
         Self {
             variant: scheduled.variant,
@@ -50,10 +60,6 @@ impl Aim {
     /// Whether the schedule names the nodes.
     pub(super) fn has_names(&self) -> bool {
         !self.scheduled.nodes.is_empty()
-    }
-
-    pub(super) fn into_scheduled(self) -> ScheduledFault {
-        self.scheduled
     }
 
     /// Chooses among the nodes that `fits` accepts, and returns them in ascending order.
@@ -147,10 +153,10 @@ impl Aim {
 
 /// Those of the `leaders` that a fault targets. A stall and a wipe target only the latest: a deposed leader may still report
 /// that it leads, and a cluster need not tolerate them at two nodes.
-fn targeted(variant: FaultVariant, leaders: Vec<Node>) -> Vec<Node> {
-    match variant.added() {
-        Some(AddedVariant::LeaderStalls | AddedVariant::Wipe(_)) => Vec::from_iter(leaders.last().copied()),
-        _ => leaders,
+fn targeted(variant: FaultSpec, leaders: Vec<Node>) -> Vec<Node> {
+    match variant.erases_data() || variant == FaultSpec::LEADER_STALLS {
+        true => Vec::from_iter(leaders.last().copied()),
+        false => leaders,
     }
 }
 
@@ -234,6 +240,7 @@ pub(super) fn instead_of_leader(targets: &[Node], done: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crate::schedule::FaultKind;
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
@@ -254,9 +261,9 @@ mod tests {
     #[test]
     fn only_the_latest_leader_is_stalled() {
         let leaders = || vec![Node(3), Node(1)];
-        assert_eq!(targeted(FaultVariant::leader_stalls(), leaders()), [Node(1)]);
+        assert_eq!(targeted(FaultSpec::LEADER_STALLS, leaders()), [Node(1)]);
         assert_eq!(
-            targeted(FaultVariant::Kill(NodeSet::Primaries), leaders()),
+            targeted(FaultKind::Kill.at(NodeSet::Primaries), leaders()),
             leaders()
         );
     }
@@ -283,7 +290,7 @@ mod tests {
         let timeout = |stop_ms| {
             leader_timeout(&ScheduledFault {
                 id: 0,
-                variant: FaultVariant::Kill(NodeSet::Primaries),
+                variant: FaultKind::Kill.at(NodeSet::Primaries),
                 start_ms: 1_000,
                 stop_ms,
                 when: None,

@@ -13,7 +13,8 @@ use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::PartitionShape;
 use crate::network::{Channel, Endpoint, HARNESS_ADDRESS, address};
 use crate::node::{Node, NodeSet};
-use crate::schedule::{FaultVariant, ScheduledFault};
+use crate::schedule::Target;
+use crate::schedule::{FaultSpec, ScheduledFault};
 
 /// The maximum number of probe rounds while a rule has counted no drop.
 const ROUNDS: usize = 3;
@@ -30,14 +31,14 @@ pub(super) struct ClientPartition {
 
 impl ClientPartition {
     pub(super) fn new(scheduled: &ScheduledFault) -> Self {
-        let set = match scheduled.variant {
-            FaultVariant::Partition(PartitionShape::Halves) => NodeSet::All,
-            FaultVariant::Partition(PartitionShape::IsolatedLeader) => NodeSet::Primaries,
+        let set = match scheduled.variant.target() {
+            Target::Partition(PartitionShape::Halves) => NodeSet::All,
+            Target::Partition(PartitionShape::IsolatedLeader) => NodeSet::Primaries,
             _ => NodeSet::One,
         };
         Self {
             aim: Aim::new(set, scheduled),
-            blocks_requests: scheduled.variant != FaultVariant::Partition(PartitionShape::OneWay),
+            blocks_requests: scheduled.variant != FaultSpec::partition(PartitionShape::OneWay),
             nodes: Vec::new(),
             drops: None,
             is_active: false,

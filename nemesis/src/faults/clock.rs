@@ -19,11 +19,19 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::{Arena, Effects, Evidence, Fault, FaultError, clock_rate};
 use crate::conductor::StopRequest;
 use crate::node::Node;
 use crate::process::{Bounds, ClockClaim, ClockCommand, ClockControl, ClockReading, NodeState};
 use crate::rng;
+use crate::schedule::ClockVariant;
+use crate::schedule::DRIFT;
+use crate::schedule::DriftVariant;
+use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
 
 /// The timeout of a clock command. A loaded node may be slow to respond.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(500);
@@ -47,6 +55,42 @@ const READINGS_MAX: u32 = 5;
 const DETECTABLE_US: f64 = 5_000.0;
 /// The tolerance of the bounds. It is small, because all readings use the same hardware clock.
 const TOLERANCE_US: f64 = 500.0;
+
+pub(super) const CLOCK_DRIFT: Definition = Definition {
+    name: "drift",
+    summary: "clocks run 8 % too fast or too slow, which lease reads must tolerate",
+    stream: 4,
+    disruption: Disruption::Degrades,
+    needs: &[],
+    targets: || DriftVariant::ALL.map(Target::Drift).into(),
+    build,
+};
+
+pub(super) const CLOCK: Definition = Definition {
+    name: "clock",
+    summary: "clock skew: clocks jump ahead, stop, or alternate between the two",
+    stream: 5,
+    disruption: Disruption::Degrades,
+    needs: &[],
+    targets: || ClockVariant::ALL.map(Target::Clock).into(),
+    build,
+};
+
+/// The rate of a stalled clock. The timers of a node divide by it, so it cannot be 0.
+const STALLED_RATE: f64 = 0.01;
+
+fn build(fault: &ScheduledFault) -> Box<dyn Fault> {
+    let skew = match fault.variant.target() {
+        Target::Drift(DriftVariant::OneFast) => Skew::Rate(1.0 + DRIFT),
+        Target::Drift(DriftVariant::LeaderSlow) => Skew::Rate(1.0 - DRIFT),
+        Target::Clock(ClockVariant::OneAhead) => Skew::Jump(JUMP_US),
+        Target::Clock(ClockVariant::LeaderBack) => Skew::Jump(-JUMP_US),
+        Target::Clock(ClockVariant::OneStrobes) => Skew::Strobe,
+        Target::Clock(ClockVariant::LeaderStalls) => Skew::Rate(STALLED_RATE),
+        _ => unlisted(fault),
+    };
+    Box::new(Clock::new(Aim::of(fault), skew, fault.seed))
+}
 /// The type of skew.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Skew {
@@ -84,7 +128,7 @@ pub(super) struct Clock {
     aim: Aim,
     skew: Skew,
     seed: u64,
-    targets: Vec<Target>,
+    targets: Vec<SkewedClock>,
     /// Prevents other faults from changing these clocks until they are confirmed to be healed.
     claims: Vec<ClockClaim>,
     /// The chosen nodes that did not execute the command, with the reason.
@@ -93,12 +137,12 @@ pub(super) struct Clock {
     unaffected: Vec<Node>,
     /// The nodes of which at least one program did.
     partly_unaffected: Vec<Node>,
-    worker: Option<(StopRequest, JoinHandle<Vec<Target>>)>,
+    worker: Option<(StopRequest, JoinHandle<Vec<SkewedClock>>)>,
 }
 
 /// A node with a skewed clock.
 #[derive(Clone, Debug)]
-struct Target {
+struct SkewedClock {
     node: Node,
     control: ClockControl,
     /// The reading before the command.
@@ -169,7 +213,7 @@ impl Fault for Clock {
             self.skew = Skew::Jump(micros.signum() * virtual_jump_us(self.seed));
         }
         for node in chosen {
-            match Target::skew(node, control(arena, node)?, self.skew) {
+            match SkewedClock::skew(node, control(arena, node)?, self.skew) {
                 Ok(target) => self.targets.push(target),
                 Err(error) => self.refused.push((node, error.to_string())),
             }
@@ -266,7 +310,7 @@ impl Fault for Clock {
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for Target {
+        for SkewedClock {
             node,
             skewed,
             control,
@@ -302,7 +346,7 @@ impl Fault for Clock {
     }
 }
 
-impl Target {
+impl SkewedClock {
     fn skew(node: Node, control: ClockControl, skew: Skew) -> io::Result<Self> {
         let before = reading_of_running(&control)?;
         let command = match skew {
@@ -502,7 +546,7 @@ fn reading_of_running(control: &ClockControl) -> io::Result<ClockReading> {
 }
 
 /// Reads the clocks, and strobes them if required, until a stop is requested.
-fn watch(mut targets: Vec<Target>, skew: Skew, stop: &StopRequest) -> Vec<Target> {
+fn watch(mut targets: Vec<SkewedClock>, skew: Skew, stop: &StopRequest) -> Vec<SkewedClock> {
     let mut strobe_at = Instant::now() + STROBE_INTERVAL;
     loop {
         let stopped = stop.wait(READ_INTERVAL);
@@ -513,7 +557,7 @@ fn watch(mut targets: Vec<Target>, skew: Skew, stop: &StopRequest) -> Vec<Target
             return targets;
         }
         if skew == Skew::Strobe && Instant::now() >= strobe_at {
-            targets.iter_mut().for_each(Target::strobe);
+            targets.iter_mut().for_each(SkewedClock::strobe);
             strobe_at = Instant::now() + STROBE_INTERVAL;
         }
     }
@@ -541,7 +585,7 @@ mod tests {
                 time_us: (1_000_000 + passed_us + gained_us).unsigned_abs(),
             }
         };
-        let target = Target {
+        let target = SkewedClock {
             node: Node(1),
             control: ClockControl::at("clock".into()),
             before: ClockReading {
@@ -557,7 +601,7 @@ mod tests {
             ahead: false,
             seen_ns: None,
         };
-        let target = Target {
+        let target = SkewedClock {
             before: ClockReading {
                 sent: origin,
                 ..target.before

@@ -11,7 +11,9 @@ use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::commands::{FaultCommands, Target};
 use crate::firewall::FirewallAction;
 use crate::node::{Node, names};
-use crate::schedule::{FaultVariant, ScheduledFault};
+use crate::schedule;
+use crate::schedule::FaultKind;
+use crate::schedule::ScheduledFault;
 
 pub(crate) struct Commanded {
     scheduled: ScheduledFault,
@@ -49,13 +51,13 @@ impl Commanded {
         let (scheduled, commands) = (&self.scheduled, commands(arena)?);
         let target = |node, others| Target {
             fault: scheduled.id,
-            name: scheduled.variant.command_name(),
+            name: scheduled.variant.command_name().to_string(),
             node,
             others,
             duration: scheduled.duration(),
         };
-        let nodes = match scheduled.variant {
-            FaultVariant::Partition(_) => {
+        let nodes = match scheduled.variant.target() {
+            schedule::Target::Partition(_) => {
                 let mut partition = Partition::new(scheduled.clone(), FirewallAction::Drop);
                 partition.choose(arena);
                 let drops = partition.grudge().by_node().filter(|(_, from)| !from.is_empty());
@@ -64,14 +66,21 @@ impl Commanded {
                     .collect();
                 return Ok(partition.grudge().affected_nodes(arena.network.nodes()));
             }
-            FaultVariant::Kill(set) | FaultVariant::Pause(set) => {
+            schedule::Target::Nodes(set)
+                if matches!(scheduled.variant.kind(), FaultKind::Kill | FaultKind::Pause) =>
+            {
                 let mut aim = Aim::new(set, scheduled);
                 let nodes = aim.choose(arena, |node, _| !commands.is_stopped(node))?;
                 aim.report_selection(&nodes, "stopped", &mut self.choice);
                 nodes
             }
-            FaultVariant::Action(name) => Vec::from_iter(Action::new(name, scheduled).choose(arena)?),
-            variant => return Err(FaultError::Custom(format!("{variant} needs the sandbox"))),
+            schedule::Target::Action(name) => Vec::from_iter(Action::new(name, scheduled).choose(arena)?),
+            _ => {
+                return Err(FaultError::Custom(format!(
+                    "{} needs the sandbox",
+                    scheduled.variant
+                )));
+            }
         };
         self.targets = nodes.iter().map(|node| target(*node, Vec::new())).collect();
         Ok(nodes)

@@ -16,28 +16,62 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Evidence, Fault, FaultError, disk, require_disks};
 use crate::disk::{Corrupted, Corruption};
+use crate::host_feature::HostFeature;
 use crate::node::Node;
 use crate::process::{NodeState, ProcessError};
+use crate::schedule::FileCorruption;
 use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
+use crate::schedule::corruption::{self, Method};
 
 /// How long a process may take to detect the corruption. It reads its log first, which takes milliseconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(2);
+
+pub(super) const CORRUPT_FILE: Definition = Definition {
+    name: "corrupt-file",
+    summary: "a process is killed and restarted with a corrupted log, and must exit; under minority-*, it may keep running",
+    stream: 30,
+    disruption: Disruption::Interrupts,
+    needs: &[HostFeature::Disks],
+    targets: || {
+        let of_minority = Method::ALL.map(|method| {
+            Target::MinorityFiles(corruption::Corruption {
+                method,
+                pattern: None,
+            })
+        });
+        FileCorruption::ALL
+            .map(Target::Log)
+            .into_iter()
+            .chain(of_minority)
+            .collect()
+    },
+    build: |fault| match fault.variant.target() {
+        Target::MinorityFiles(corruption) => super::minority_corruption::build(corruption, fault),
+        Target::Log(FileCorruption::LeaderBitFlip) => {
+            Box::new(CorruptFile::new(Aim::of(fault), Corruption::BitFlip, fault))
+        }
+        _ => Box::new(CorruptFile::new(Aim::of(fault), Corruption::Truncation, fault)),
+    },
+};
 
 /// A file corruption fault.
 pub(super) struct CorruptFile {
     aim: Aim,
     corruption: Corruption,
     seed: u64,
-    targets: Vec<Target>,
+    targets: Vec<CorruptedNode>,
     /// The nodes whose original logs cannot be restored.
     kept_down: Vec<Node>,
     seen: Evidence,
 }
 
-struct Target {
+struct CorruptedNode {
     node: Node,
     /// The process that was killed.
     before: u32,
@@ -69,7 +103,7 @@ impl CorruptFile {
             }
             Err(error) => return Err(error.into()),
         };
-        self.targets.push(Target {
+        self.targets.push(CorruptedNode {
             node,
             before,
             corrupted: None,

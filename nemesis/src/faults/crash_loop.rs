@@ -12,11 +12,15 @@ use rand_chacha::ChaCha8Rng;
 use splitbrain_clock::real;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::{NodeState, ProcessError, UnexpectedExit};
 use crate::rng;
 use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
 
 /// The range of a process's lifetime, in milliseconds: from before it listens until it may just have caught up.
 const UP_MS: (u64, u64) = (20, 400);
@@ -28,6 +32,16 @@ const KILLS_MIN: usize = 2;
 const POLL: Duration = Duration::from_millis(5);
 /// The limit on that wait, which is several times the longest cycle.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) const CRASH_LOOP: Definition = Definition {
+    name: "crash-loop",
+    summary: "processes are killed with SIGKILL repeatedly, soon after each restart",
+    stream: 17,
+    disruption: Disruption::Interrupts,
+    needs: &[],
+    targets: || [NodeSet::One, NodeSet::Primaries].map(Target::Nodes).into(),
+    build: |fault| Box::new(CrashLoop::new(Aim::of(fault), fault)),
+};
 
 /// A crash loop.
 pub(super) struct CrashLoop {

@@ -11,15 +11,48 @@ use std::time::{Duration, Instant};
 use nix::errno::Errno;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Effects, Evidence, Fault, FaultError, disk, require_disks};
 use crate::disk::{GracePeriod, Refusal};
+use crate::host_feature::HostFeature;
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::{NodeState, ProcessError, UnexpectedExit};
+use crate::schedule::Target;
 
 /// How long a node has to exit or to make progress after its disk is healed.
 const GRACE: Duration = Duration::from_secs(2);
 /// Earlier progress does not count, because those requests may have preceded the error.
 const IN_FLIGHT: Duration = Duration::from_millis(250);
+
+pub(super) const DISK_FULL: Definition = Definition {
+    name: "disk-full",
+    summary: "disks are full: writes that extend a file fail with ENOSPC",
+    stream: 27,
+    disruption: Disruption::Interrupts,
+    needs: &[HostFeature::Disks],
+    targets: || {
+        [NodeSet::One, NodeSet::Minority, NodeSet::Primaries]
+            .map(Target::Nodes)
+            .into()
+    },
+    build: |fault| Box::new(DiskErrors::new(Aim::of(fault), Refusal::Growth)),
+};
+
+pub(super) const DISK_ERROR: Definition = Definition {
+    name: "disk-error",
+    summary: "disks fail: reads, writes and syncs fail with EIO",
+    stream: 28,
+    disruption: Disruption::Interrupts,
+    needs: &[HostFeature::Disks],
+    targets: || {
+        [NodeSet::One, NodeSet::Minority, NodeSet::Primaries]
+            .map(Target::Nodes)
+            .into()
+    },
+    build: |fault| Box::new(DiskErrors::new(Aim::of(fault), Refusal::Everything)),
+};
 
 /// A fault that makes disks reject requests.
 pub(super) struct DiskErrors {

@@ -11,17 +11,35 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::partition::probe;
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::events::{Connections, Flow, Packet};
+use crate::host_feature::HostFeature;
 use crate::network::{Channel, Endpoint};
 use crate::node::{Node, NodeSet};
 use crate::rng;
+use crate::schedule::Target;
 use crate::schedule::{HoldVariant, ScheduledFault};
 
 /// How long a probe may take to reach the queue on a starved machine.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const PROBE_POLL: Duration = Duration::from_millis(1);
+
+pub(super) const HOLD: Definition = Definition {
+    name: "hold",
+    summary: "messages between nodes are held, and arrive in order when the fault ends",
+    stream: 34,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Queues],
+    targets: || HoldVariant::ALL.map(Target::Hold).into(),
+    build: |fault| match fault.variant.target() {
+        Target::Hold(variant) => Box::new(Hold::new(variant, fault)),
+        _ => unlisted(fault),
+    },
+};
 
 /// Starts or stops passing the packets between nodes through the harness.
 pub(crate) fn watch_messages(arena: Arena<'_>, is_watched: bool) -> Result<(), FaultError> {
@@ -42,7 +60,7 @@ pub(super) struct Hold {
 
 impl Hold {
     pub(super) fn new(variant: HoldVariant, scheduled: &ScheduledFault) -> Self {
-        let set = if variant.aims_at_leader() {
+        let set = if scheduled.variant.aims_at_leader() {
             NodeSet::Primaries
         } else {
             NodeSet::One

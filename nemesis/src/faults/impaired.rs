@@ -11,14 +11,20 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::observations::{Direction, Observations};
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
+use crate::host_feature::HostFeature;
 use crate::impair::{DelayDistribution, Effect};
 use crate::network::{Endpoint, Namespace, Network};
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{DelayVariant, FaultVariant, ScheduledFault};
+use crate::schedule::FaultKind;
+use crate::schedule::LinksVariant;
+use crate::schedule::Target;
+use crate::schedule::{DelayVariant, FaultSpec, ScheduledFault};
 
 /// How long a packet is held so that others overtake it.
 const HELD_BACK: Duration = Duration::from_millis(20);
@@ -42,6 +48,46 @@ const SPARE_ROUNDS: u32 = 2;
 const POLL: Duration = Duration::from_millis(10);
 /// The maximum number of attempts to confirm the healing. A busy machine also delays datagrams.
 const ATTEMPTS: usize = 10;
+
+pub(super) const DELAY: Definition = Definition {
+    name: "delay",
+    summary: "packets between nodes are delayed, but stay in order",
+    stream: 21,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Queues],
+    targets: || DelayVariant::ALL.map(Target::Delay).into(),
+    build: |fault| Box::new(Impaired::new(fault.clone())),
+};
+
+pub(super) const REORDER: Definition = Definition {
+    name: "reorder",
+    summary: "one in four packets between nodes is delayed and arrives out of order",
+    stream: 22,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Queues],
+    targets: || LinksVariant::ALL.map(Target::Links).into(),
+    build: |fault| Box::new(Impaired::new(fault.clone())),
+};
+
+pub(super) const DUPLICATE: Definition = Definition {
+    name: "duplicate",
+    summary: "one in four packets between nodes is duplicated",
+    stream: 23,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Queues],
+    targets: || LinksVariant::ALL.map(Target::Links).into(),
+    build: |fault| Box::new(Impaired::new(fault.clone())),
+};
+
+pub(super) const CORRUPT: Definition = Definition {
+    name: "corrupt",
+    summary: "a bit is flipped in one in ten packets between nodes, which checksums detect",
+    stream: 24,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Queues],
+    targets: || LinksVariant::ALL.map(Target::Links).into(),
+    build: |fault| Box::new(Impaired::new(fault.clone())),
+};
 
 /// Impaired links.
 pub(super) struct Impaired {
@@ -261,22 +307,22 @@ impl Fault for Impaired {
 }
 
 /// What a variant does to packets.
-fn effect(variant: FaultVariant) -> Effect {
+fn effect(variant: FaultSpec) -> Effect {
     let ms = Duration::from_millis;
-    match variant {
-        FaultVariant::Delay(DelayVariant::AllLinks) => {
+    match (variant.kind(), variant.target()) {
+        (_, Target::Delay(DelayVariant::AllLinks)) => {
             Effect::Delay(DelayDistribution::Uniform(ms(40), ms(60)))
         }
-        FaultVariant::Delay(DelayVariant::LeaderLinks) => {
+        (_, Target::Delay(DelayVariant::LeaderLinks)) => {
             Effect::Delay(DelayDistribution::Uniform(ms(80), ms(120)))
         }
-        FaultVariant::Delay(DelayVariant::HeavyTail) => {
+        (_, Target::Delay(DelayVariant::HeavyTail)) => {
             Effect::Delay(DelayDistribution::Pareto(ms(5), ms(500)))
         }
-        FaultVariant::Reorder(_) => Effect::Reorder(REORDER_PERCENT, HELD_BACK),
-        FaultVariant::Duplicate(_) => Effect::Duplicate(DUPLICATE_PERCENT),
-        FaultVariant::Corrupt(_) => Effect::Corrupt(CORRUPT_PERCENT),
-        other => unreachable!("{other} impairs no links"),
+        (FaultKind::Reorder, _) => Effect::Reorder(REORDER_PERCENT, HELD_BACK),
+        (FaultKind::Duplicate, _) => Effect::Duplicate(DUPLICATE_PERCENT),
+        (FaultKind::Corrupt, _) => Effect::Corrupt(CORRUPT_PERCENT),
+        _ => unreachable!("{variant} impairs no links"),
     }
 }
 

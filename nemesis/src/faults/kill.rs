@@ -4,16 +4,28 @@
 //! then ran. The variants `wipe` and `wipe-leader` erase the node's data before its restart, as a new disk would.
 
 use super::aim::Aim;
-use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::signaled::Signaled;
+use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{Killed, NodeState, ProcessError, UnexpectedExit};
+use crate::node::NodeSet;
+use crate::process::{Killed, NodeState};
+use crate::schedule::Target;
+
+pub(super) const KILL: Definition = Definition {
+    name: "kill",
+    summary: "processes are killed with SIGKILL, then restarted",
+    stream: 1,
+    disruption: Disruption::Stops,
+    needs: &[],
+    targets: || NodeSet::ALL.map(Target::Nodes).into(),
+    build: |fault| Box::new(Kill::new(Aim::of(fault))),
+};
 
 /// A kill.
 pub(super) struct Kill {
-    aim: Aim,
-    killed: Vec<(Node, Killed)>,
-    /// The chosen nodes that crashed before the signal.
-    crashed: Vec<UnexpectedExit>,
+    killed: Signaled<Killed>,
     /// The number of files that were erased.
     erased: Option<usize>,
 }
@@ -21,9 +33,7 @@ pub(super) struct Kill {
 impl Kill {
     pub(super) fn new(aim: Aim) -> Self {
         Self {
-            aim,
-            killed: Vec::new(),
-            crashed: Vec::new(),
+            killed: Signaled::new(aim),
             erased: None,
         }
     }
@@ -39,34 +49,21 @@ impl Fault for Kill {
 
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let is_alive =
-            |_, state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
-        let chosen = self.aim.choose(arena, is_alive)?;
-        let results = parallel::for_each(&chosen, |node| Ok(arena.nodes.kill(*node)?));
-        let mut first_error = Ok(());
-        for (node, result) in chosen.iter().zip(results) {
-            match result {
-                Ok(killed) => self.killed.push((*node, killed)),
-                // A disk fault will restart it.
-                Err(FaultError::Process(ProcessError::Died(exit)))
-                    if arena.nodes.is_exit_explained(&exit) => {}
-                Err(FaultError::Process(ProcessError::Died(exit))) => self.crashed.push(*exit),
-                Err(error) => first_error = first_error.and(Err(error)),
-            }
-        }
-        first_error?;
-        if let Some((node, _)) = self.killed.first().filter(|_| self.aim.variant.erases_data()) {
+            |state: &NodeState| matches!(state, NodeState::Running { .. } | NodeState::Paused { .. });
+        let killed = self.killed.send(arena, is_alive, |node| arena.nodes.kill(node))?;
+        if let Some(node) = killed.first().filter(|_| self.killed.aim.variant.erases_data()) {
             let erased = arena.node_control()?.erase(*node);
             self.erased =
                 Some(erased.map_err(|error| {
                     FaultError::Custom(format!("cannot erase the data of {node}: {error}"))
                 })?);
         }
-        Ok(self.killed.iter().map(|(node, _)| *node).collect())
+        Ok(killed)
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for (node, killed) in &self.killed {
+        for (node, killed) in &self.killed.nodes {
             // `NodeProcess::kill` has verified the signal, and reports any other exit as a crash.
             evidence.add(
                 true,
@@ -76,33 +73,24 @@ impl Fault for Kill {
                 evidence.add(false, format!("{node} did not stay down"));
             }
         }
-        if let (Some(files), Some((node, _))) = (self.erased, self.killed.first()) {
+        if let (Some(files), Some((node, _))) = (self.erased, self.killed.nodes.first()) {
             evidence.add(
                 true,
                 format!("the data directory of {node} was erased; files that it had written: {files}"),
             );
         }
-        for exit in &self.crashed {
-            evidence.add(false, format!("{exit}; it could not be killed"));
-        }
-        let killed: Vec<Node> = self.killed.iter().map(|(node, _)| *node).collect();
-        self.aim.report_selection(&killed, "killed", &mut evidence);
-        if self.killed.is_empty() {
-            evidence.add(
-                false,
-                "no node was killed: no cluster member was alive".to_owned(),
-            );
-        }
+        self.killed
+            .report("killed", "no cluster member was alive", &mut evidence);
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
-        super::start_again(arena, self.killed.iter().map(|(node, _)| *node))
+        super::start_again(arena, self.killed.targets().into_iter())
     }
 
     fn evidence_after(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
         let mut evidence = Evidence::default();
-        for (node, killed) in &self.killed {
+        for (node, killed) in &self.killed.nodes {
             evidence.extend(super::runs_again(arena, *node, killed.pid)?);
         }
         Ok(evidence)

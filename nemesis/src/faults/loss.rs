@@ -16,11 +16,16 @@ use std::time::Duration;
 use splitbrain_clock::real;
 
 use super::aim::{find_leaders, instead_of_leader, leader_timeout};
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::firewall::{Count, Firewall, FirewallAction};
+use crate::host_feature::HostFeature;
 use crate::network::{Channel, Endpoint, Network};
 use crate::node::Node;
+use crate::schedule::Target;
 use crate::schedule::{LossVariant, ScheduledFault};
 
 /// The maximum number of probes per direction. At a loss of one in ten, the probability that none is lost is one in
@@ -33,6 +38,19 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of attempts to deliver a whole batch after healing. The kernel can drop a datagram under memory
 /// pressure.
 const ATTEMPTS: usize = 3;
+
+pub(super) const LOSS: Definition = Definition {
+    name: "loss",
+    summary: "packet loss between nodes",
+    stream: 3,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Losses],
+    targets: || LossVariant::ALL.map(Target::Loss).into(),
+    build: |fault| match fault.variant.target() {
+        Target::Loss(variant) => Box::new(Loss::new(variant, fault)),
+        _ => unlisted(fault),
+    },
+};
 
 /// A packet loss fault.
 pub(super) struct Loss {

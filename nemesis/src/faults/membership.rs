@@ -11,12 +11,29 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 
 use super::aim::{find_leaders, instead_of_leader, leader_timeout};
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::membership::MembersInForce;
 use crate::node::{Node, names};
 use crate::process::NodeState;
 use crate::rng;
+use crate::schedule::Target;
 use crate::schedule::{MembershipVariant, ScheduledFault};
+
+pub(super) const MEMBERSHIP: Definition = Definition {
+    name: "membership",
+    summary: "membership changes: a spare node joins, a member leaves, or a spare replaces a member",
+    stream: 32,
+    disruption: Disruption::Indirect,
+    needs: &[],
+    targets: || MembershipVariant::ALL.map(Target::Membership).into(),
+    build: |fault| match fault.variant.target() {
+        Target::Membership(variant) => Box::new(Membership::new(variant, fault)),
+        _ => unlisted(fault),
+    },
+};
 
 /// A membership change.
 pub(super) struct Membership {

@@ -13,14 +13,32 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::{Cause, LATE_EXIT, LogMark, Memory, NodeState, ProcessError, UnexpectedExit};
+use crate::schedule::Target;
 
 /// How long a process takes to exit, on an idle CPU, if an allocation failed just before the limit was lifted.
 const EXIT_WAIT: Duration = Duration::from_millis(50);
 /// The limit on that wait on a busy machine, where it continues while any thread of the process is runnable.
 const EXIT_WAIT_MAX: Duration = Duration::from_secs(2);
+
+pub(super) const MEMORY: Definition = Definition {
+    name: "memory",
+    summary: "processes cannot allocate more memory",
+    stream: 31,
+    disruption: Disruption::Interrupts,
+    needs: &[],
+    targets: || {
+        [NodeSet::One, NodeSet::Minority, NodeSet::Primaries]
+            .map(Target::Nodes)
+            .into()
+    },
+    build: |fault| Box::new(NoMemory::new(Aim::of(fault))),
+};
 
 /// A memory exhaustion fault.
 pub(super) struct NoMemory {

@@ -18,6 +18,7 @@ use crate::events::matches_path;
 use crate::node::Node;
 use crate::process::{NodeState, ProcessError};
 use crate::rng;
+use crate::schedule::ScheduledFault;
 use crate::schedule::corruption::{Corruption, Method};
 
 /// The end of the evidence of a rollback whose files did not change.
@@ -27,9 +28,7 @@ const LISTED_MAX: usize = 5;
 
 struct MinorityCorruption {
     aim: Aim,
-    variant: &'static str,
-    method: Method,
-    pattern: &'static str,
+    variant: Corruption,
     rng: ChaCha8Rng,
     targets: Vec<Node>,
     /// The copies that a rollback restores when the fault ends.
@@ -48,19 +47,10 @@ struct Backup {
 /// What was done to a node's files, or why nothing could be done.
 type Outcome<T = String> = Result<T, String>;
 
-pub(crate) fn build(aim: Aim) -> Box<dyn Fault> {
-    let Corruption {
-        name,
-        method,
-        pattern,
-    } = aim
-        .variant
-        .corruption()
-        .expect("only such variants are built here");
+pub(super) fn build(variant: Corruption, scheduled: &ScheduledFault) -> Box<dyn Fault> {
+    let aim = Aim::of(scheduled);
     Box::new(MinorityCorruption {
-        variant: name,
-        method,
-        pattern,
+        variant,
         // Stream 0 chooses the node.
         rng: rng::from_seed_and_stream(aim.seed, 1),
         aim,
@@ -104,8 +94,8 @@ fn list(files: &[PathBuf]) -> String {
 
 impl MinorityCorruption {
     fn matching_files(&self, data: &DataDirectory) -> io::Result<Outcome<Vec<PathBuf>>> {
-        let (matching, others): (Vec<_>, Vec<_>) =
-            (data.files()?.into_iter()).partition(|file| matches_path(self.pattern, &file.to_string_lossy()));
+        let (matching, others): (Vec<_>, Vec<_>) = (data.files()?.into_iter())
+            .partition(|file| matches_path(self.variant.pattern(), &file.to_string_lossy()));
         if !matching.is_empty() {
             return Ok(Ok(matching));
         }
@@ -116,7 +106,7 @@ impl MinorityCorruption {
         };
         Ok(Err(format!(
             "the pattern `{}` matches no file of 1 byte to {} MiB in its data directory, which has {others}",
-            self.pattern,
+            self.variant.pattern(),
             BYTES_MAX >> 20
         )))
     }
@@ -136,7 +126,7 @@ impl MinorityCorruption {
             // A replay then corrupts the same byte, although the size of the file varies between runs.
             let offset = rng::below_consistently(original.used(), &mut self.rng);
             let name = format!("`{}` ({} bytes)", file.display(), original.size());
-            let (corrupted, done) = match self.method {
+            let (corrupted, done) = match self.variant.method {
                 Method::Truncation => (
                     original.truncated(offset),
                     format!("{name} was truncated to {offset} bytes"),
@@ -151,7 +141,7 @@ impl MinorityCorruption {
         }
         Ok(Err(format!(
             "the files that match `{}` contain only zeros",
-            self.pattern
+            self.variant.pattern()
         )))
     }
 
@@ -167,7 +157,7 @@ impl MinorityCorruption {
             };
             bytes += contents.used();
             if bytes > BYTES_MAX {
-                let (pattern, mib) = (self.pattern, BYTES_MAX >> 20);
+                let (pattern, mib) = (self.variant.pattern(), BYTES_MAX >> 20);
                 return Ok(Err(format!("the files that match `{pattern}` exceed {mib} MiB")));
             }
             files.push((path, contents));
@@ -234,7 +224,7 @@ impl MinorityCorruption {
 
 impl Backup {
     /// Restores the files that still exist and have changed.
-    fn restore(self, variant: &'static str, effects: &mut Effects) -> io::Result<Outcome> {
+    fn restore(self, variant: Corruption, effects: &mut Effects) -> io::Result<Outcome> {
         let mut restored = Vec::new();
         for (file, old) in self.files {
             if let Some(current) = self.data.read(&file)?.filter(|current| *current != old) {
@@ -269,7 +259,7 @@ impl Fault for MinorityCorruption {
             let Some(data) = arena.nodes.data(node) else {
                 continue;
             };
-            match self.method {
+            match self.variant.method {
                 Method::Rollback => self.back_up(arena, node, data)?,
                 _ => self.while_down(arena, node, |fault| fault.corrupt_one(&data))?,
             }

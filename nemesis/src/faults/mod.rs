@@ -25,6 +25,8 @@ mod clock_rate;
 mod commanded;
 mod corrupt_file;
 mod crash_loop;
+mod cut;
+mod definition;
 mod disk_errors;
 mod firewall_rules;
 mod flapping;
@@ -43,6 +45,7 @@ mod pause;
 mod power;
 mod reset;
 mod scoped;
+mod signaled;
 mod single_process;
 mod slow;
 mod slow_cpu;
@@ -57,6 +60,8 @@ use std::io;
 pub use aim::Aim;
 pub(crate) use clock_rate::check_clocks_are_right;
 pub(crate) use commanded::Commanded;
+pub(crate) use definition::Disruption;
+pub use definition::build;
 pub(crate) use healed_network::check_network_is_whole;
 pub(crate) use hold::watch_messages;
 pub use minority_corruption::NOTHING_TO_ROLL_BACK;
@@ -64,17 +69,14 @@ pub(crate) use traitor::check_nobody_lies;
 
 use crate::actions::{Actions, NodeControl};
 use crate::commands::FaultCommands;
-use crate::disk::{Corruption, Disk, DiskError, Refusal, Tail};
-use crate::firewall::{FirewallAction, FirewallError};
-use crate::grudge::CutShape;
+use crate::disk::{Disk, DiskError};
+use crate::firewall::FirewallError;
 use crate::impair::ImpairError;
 use crate::membership::Membership;
 use crate::network::Network;
-use crate::node::{Node, NodeSet};
+use crate::node::Node;
 use crate::process::{LogMark, NodeState, Nodes, ProcessError, UnexpectedExit};
-use crate::schedule::{
-    ClockVariant, DRIFT, DriftVariant, FaultVariant, FileCorruption, Moments, ScheduledFault,
-};
+use crate::schedule::Moments;
 
 /// The cluster that faults act on.
 #[derive(Clone, Copy)]
@@ -363,89 +365,6 @@ pub trait Fault: Send {
     /// Returns what it did. This is called once, after [`evidence_after`](Self::evidence_after).
     fn take_effects(&mut self) -> Effects {
         Effects::default()
-    }
-}
-
-/// The rate of a stalled clock. The timers of a node divide by it, so it cannot be 0.
-const STALLED_RATE: f64 = 0.01;
-
-pub(crate) fn stalled_clock(aim: Aim) -> Box<dyn Fault> {
-    let seed = aim.seed;
-    Box::new(clock::Clock::new(aim, clock::Skew::Rate(STALLED_RATE), seed))
-}
-
-/// The fault of a variant that has a scope or erases data, for a program that builds it through its handle.
-pub(crate) fn build_added(aim: Aim) -> Box<dyn Fault> {
-    build(&aim.into_scheduled())
-}
-
-/// The fault that `scheduled` describes.
-#[must_use]
-pub fn build(scheduled: &ScheduledFault) -> Box<dyn Fault> {
-    if let Some(scope) = scheduled.variant.scope() {
-        return Box::new(scoped::Scoped::new(scheduled, scope));
-    }
-    let aim = |set| Aim::new(set, scheduled);
-    match scheduled.variant.base() {
-        FaultVariant::Partition(_) => {
-            Box::new(partition::Partition::new(scheduled.clone(), FirewallAction::Drop))
-        }
-        FaultVariant::Kill(set) => Box::new(kill::Kill::new(aim(set))),
-        FaultVariant::Pause(set) => Box::new(pause::Pause::new(aim(set))),
-        FaultVariant::Drift(variant) => {
-            let (set, skew) = match variant {
-                DriftVariant::OneFast => (NodeSet::One, clock::Skew::Rate(1.0 + DRIFT)),
-                DriftVariant::LeaderSlow => (NodeSet::Primaries, clock::Skew::Rate(1.0 - DRIFT)),
-            };
-            Box::new(clock::Clock::new(aim(set), skew, scheduled.seed))
-        }
-        FaultVariant::Clock(variant) => {
-            let (set, skew) = match variant {
-                ClockVariant::OneAhead => (NodeSet::One, clock::Skew::Jump(clock::JUMP_US)),
-                ClockVariant::LeaderBack => (NodeSet::Primaries, clock::Skew::Jump(-clock::JUMP_US)),
-                ClockVariant::OneStrobes => (NodeSet::One, clock::Skew::Strobe),
-            };
-            Box::new(clock::Clock::new(aim(set), skew, scheduled.seed))
-        }
-        FaultVariant::Loss(variant) => Box::new(loss::Loss::new(variant, scheduled)),
-        FaultVariant::Cut(CutShape::MinorityThird | CutShape::Random) => Box::new(partition::Partition::new(
-            scheduled.clone(),
-            FirewallAction::Sever,
-        )),
-        FaultVariant::Cut(CutShape::Clients) => Box::new(clients::Clients::new(scheduled.clone())),
-        FaultVariant::Cut(CutShape::Flapping) => Box::new(flapping::Flapping::new(scheduled)),
-        FaultVariant::Cut(CutShape::Reset) => Box::new(reset::Reset::new(scheduled.clone())),
-        FaultVariant::Delay(_)
-        | FaultVariant::Reorder(_)
-        | FaultVariant::Duplicate(_)
-        | FaultVariant::Corrupt(_) => Box::new(impaired::Impaired::new(scheduled.clone())),
-        FaultVariant::Slow(_) => Box::new(slow::Slow::new(scheduled.clone())),
-        FaultVariant::Terminate(set) => Box::new(terminate::Terminate::new(aim(set), scheduled)),
-        FaultVariant::CrashLoop(set) => Box::new(crash_loop::CrashLoop::new(aim(set), scheduled)),
-        FaultVariant::Power(set) | FaultVariant::StrictPower(set) => {
-            Box::new(power::Power::new(aim(set), set, Tail::Lost, scheduled))
-        }
-        FaultVariant::TornWrite(set) | FaultVariant::StrictTornWrite(set) => {
-            Box::new(power::Power::new(aim(set), set, Tail::Torn, scheduled))
-        }
-        FaultVariant::DiskFull(set) => Box::new(disk_errors::DiskErrors::new(aim(set), Refusal::Growth)),
-        FaultVariant::DiskError(set) => Box::new(disk_errors::DiskErrors::new(aim(set), Refusal::Everything)),
-        FaultVariant::SlowDisk(set) => Box::new(slow_disk::SlowDisk::new(aim(set))),
-        FaultVariant::CorruptFile(variant) => {
-            let (set, corruption) = match variant {
-                FileCorruption::LeaderBitFlip => (NodeSet::Primaries, Corruption::BitFlip),
-                FileCorruption::OneTruncated => (NodeSet::One, Corruption::Truncation),
-            };
-            Box::new(corrupt_file::CorruptFile::new(aim(set), corruption, scheduled))
-        }
-        FaultVariant::Traitor(variant) => Box::new(traitor::Traitor::new(variant, scheduled)),
-        FaultVariant::Membership(variant) => Box::new(membership::Membership::new(variant, scheduled)),
-        FaultVariant::Hold(variant) => Box::new(hold::Hold::new(variant, scheduled)),
-        FaultVariant::Action(name) => Box::new(action::Action::new(name, scheduled)),
-        FaultVariant::Upgrade(variant) => Box::new(upgrade::Upgrade::new(variant, scheduled)),
-        FaultVariant::Custom(fault, set) => (fault.build)(aim(set)),
-        FaultVariant::Memory(set) => Box::new(memory::NoMemory::new(aim(set))),
-        FaultVariant::SlowCpu(set) => Box::new(slow_cpu::SlowCpu::new(aim(set))),
     }
 }
 

@@ -19,20 +19,34 @@ use std::time::Duration;
 use splitbrain_clock::real;
 
 use super::aim::{find_leaders, instead_of_leader, leader_timeout};
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError, workloads};
 use crate::firewall::{Firewall, FirewallAction};
 use crate::grudge::{CutShape, Grudge, PartitionShape};
+use crate::host_feature::HostFeature;
 use crate::network::{Channel, Endpoint, Network, ProbeRound};
 use crate::node::Node;
 use crate::rng;
-use crate::schedule::{FaultVariant, Naming, ScheduledFault};
+use crate::schedule::Target;
+use crate::schedule::{Naming, ScheduledFault};
 
 /// The timeout of probes that should arrive. Delivery takes microseconds, except on an overloaded machine.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of probe rounds. The kernel can drop a datagram under memory pressure, or while another fault
 /// changes the link's queueing discipline.
 const PROBE_ROUNDS: usize = 3;
+
+pub(super) const PARTITION: Definition = Definition {
+    name: "partition",
+    summary: "network partition: nodes drop packets from other nodes",
+    stream: 0,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Cuts],
+    targets: || PartitionShape::ALL.map(Target::Partition).into(),
+    build: |fault| Box::new(Partition::new(fault.clone(), FirewallAction::Drop)),
+};
 
 type Drops = BTreeMap<(Node, Node), u64>;
 
@@ -82,7 +96,7 @@ impl Partition {
     pub(super) fn choose(&mut self, arena: Arena<'_>) {
         let (network, nodes) = (arena.network, &arena.network.ends()[..]);
         let seeks_leader = self.scheduled.nodes.is_empty()
-            && matches!(self.scheduled.variant, FaultVariant::Partition(shape) if shape.seeks_leader());
+            && matches!(self.scheduled.variant.target(), Target::Partition(shape) if shape.seeks_leader());
         let primaries = match seeks_leader {
             true => find_leaders(arena, nodes, leader_timeout(&self.scheduled)),
             false => Vec::new(),
@@ -227,8 +241,8 @@ impl Fault for Partition {
 /// The nodes that a partition between two groups separates from the other group.
 fn near_end(scheduled: &ScheduledFault, arena: Arena<'_>, leaders: &[Node]) -> Vec<Node> {
     let mut members = arena.members();
-    match scheduled.variant {
-        FaultVariant::Partition(PartitionShape::Halves) | FaultVariant::Cut(CutShape::Reset) => members,
+    match scheduled.variant.target() {
+        Target::Partition(PartitionShape::Halves) | Target::Cut(CutShape::Reset) => members,
         _ if !leaders.is_empty() => leaders.to_vec(),
         _ => {
             rng::shuffle(&mut members, &mut rng::from_seed(scheduled.seed));

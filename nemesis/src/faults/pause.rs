@@ -5,16 +5,28 @@
 //! SIGCONT (unless the process was killed meanwhile), and none was stopped afterwards.
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::signaled::Signaled;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
-use crate::process::{NodeState, ProcessError, ThreadStates, UnexpectedExit};
+use crate::node::NodeSet;
+use crate::process::{NodeState, ProcessError, ThreadStates};
+use crate::schedule::Target;
+
+pub(super) const PAUSE: Definition = Definition {
+    name: "pause",
+    summary: "processes are paused with SIGSTOP, then resumed",
+    stream: 2,
+    disruption: Disruption::Stops,
+    needs: &[],
+    targets: || NodeSet::ALL.map(Target::Nodes).into(),
+    build: |fault| Box::new(Pause::new(Aim::of(fault))),
+};
 
 /// A pause.
 pub(super) struct Pause {
-    aim: Aim,
-    paused: Vec<(Node, ThreadStates)>,
-    /// The chosen nodes that crashed before the signal.
-    crashed: Vec<UnexpectedExit>,
+    paused: Signaled<ThreadStates>,
     /// The nodes that `stop` resumed.
     resumed: Vec<Node>,
 }
@@ -22,9 +34,7 @@ pub(super) struct Pause {
 impl Pause {
     pub(super) fn new(aim: Aim) -> Self {
         Self {
-            aim,
-            paused: Vec::new(),
-            crashed: Vec::new(),
+            paused: Signaled::new(aim),
             resumed: Vec::new(),
         }
     }
@@ -32,19 +42,13 @@ impl Pause {
 
 impl Fault for Pause {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
-        let is_running = |_, state: &NodeState| matches!(state, NodeState::Running { .. });
-        for node in self.aim.choose(arena, is_running)? {
-            match arena.nodes.pause(node) {
-                Ok(states) => self.paused.push((node, states)),
+        let is_running = |state: &NodeState| matches!(state, NodeState::Running { .. });
+        self.paused
+            .send(arena, is_running, |node| match arena.nodes.pause(node) {
                 // It received the signal, so it must be resumed. The evidence records how many threads stopped.
-                Err(ProcessError::Late { .. }) => self.paused.push((node, arena.nodes.thread_states(node)?)),
-                // A disk fault will restart it.
-                Err(ProcessError::Died(exit)) if arena.nodes.is_exit_explained(&exit) => {}
-                Err(ProcessError::Died(exit)) => self.crashed.push(*exit),
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(self.paused.iter().map(|(node, _)| *node).collect())
+                Err(ProcessError::Late { .. }) => arena.nodes.thread_states(node),
+                result => result,
+            })
     }
 
     fn evidence_during(&mut self, arena: Arena<'_>) -> Result<Evidence, FaultError> {
@@ -57,7 +61,7 @@ impl Fault for Pause {
                 stopped,
                 ..
             },
-        ) in &self.paused
+        ) in &self.paused.nodes
         {
             evidence.add(
                 stopped == threads,
@@ -77,20 +81,13 @@ impl Fault for Pause {
                 _ => evidence.add(true, format!("{node} was killed while it was paused")),
             }
         }
-        for exit in &self.crashed {
-            evidence.add(false, format!("{exit}; it could not be paused"));
-        }
-        let paused: Vec<Node> = self.paused.iter().map(|(node, _)| *node).collect();
-        self.aim.report_selection(&paused, "paused", &mut evidence);
-        if self.paused.is_empty() {
-            evidence.add(false, "no node was paused: none was running".to_owned());
-        }
+        self.paused.report("paused", "none was running", &mut evidence);
         Ok(evidence)
     }
 
     fn stop(&mut self, arena: Arena<'_>) -> Result<(), FaultError> {
         let mut first_error = Ok(());
-        for (node, states) in &self.paused {
+        for (node, states) in &self.paused.nodes {
             // Resume only the same process, and only if it is still paused.
             let resumed = match arena.nodes.state(*node) {
                 Ok(NodeState::Paused { pid }) if pid == states.pid => arena.nodes.resume(*node),

@@ -9,14 +9,38 @@ use std::thread;
 use std::time::Duration;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Effects, Evidence, Fault, FaultError, disk, parallel, require_disks};
 use crate::disk::{DATA_LOSS, Discarded, Model, NO_SYNC, ProbeFile, Tail};
+use crate::host_feature::HostFeature;
 use crate::node::{Node, NodeSet};
 use crate::process::{NodeState, ProcessError};
 use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
 
 /// How long syncs stall before power fails: much longer than an acknowledgement, and shorter than an election.
 const BACKLOG: Duration = Duration::from_millis(150);
+
+pub(super) const POWER: Definition = Definition {
+    name: "power",
+    summary: "power failure: processes are killed with SIGKILL, and all unsynced data is lost",
+    stream: 19,
+    disruption: Disruption::Stops,
+    needs: &[HostFeature::Disks],
+    targets: || [NodeSet::ALL.map(Target::Nodes), NodeSet::ALL.map(Target::Strict)].concat(),
+    build: |fault| Box::new(Power::new(Aim::of(fault), Tail::Lost, fault)),
+};
+
+pub(super) const TORN_WRITE: Definition = Definition {
+    name: "torn-write",
+    summary: "power failure in which a random subset of the unsynced sectors survives",
+    stream: 26,
+    disruption: Disruption::Stops,
+    needs: &[HostFeature::Disks],
+    targets: || [NodeSet::ALL.map(Target::Nodes), NodeSet::ALL.map(Target::Strict)].concat(),
+    build: |fault| Box::new(Power::new(Aim::of(fault), Tail::Torn, fault)),
+};
 
 /// A power failure.
 pub(super) struct Power {
@@ -35,10 +59,10 @@ pub(super) struct Power {
 }
 
 impl Power {
-    pub(super) fn new(aim: Aim, set: NodeSet, tail: Tail, scheduled: &ScheduledFault) -> Self {
+    pub(super) fn new(aim: Aim, tail: Tail, scheduled: &ScheduledFault) -> Self {
         Self {
+            of_all: aim.set == NodeSet::All && !aim.has_names(),
             aim,
-            of_all: set == NodeSet::All && scheduled.nodes.is_empty(),
             is_strict: scheduled.variant.is_strict(),
             is_exact: scheduled.at.is_some(),
             tail,

@@ -8,18 +8,19 @@ use super::{Arena, Evidence, Fault, FaultError, parallel};
 use crate::actions::ProcessOrder;
 use crate::node::{Node, NodeSet};
 use crate::process::NodeState;
+use crate::schedule::Name;
 use crate::schedule::{FaultKind, ScheduledFault};
 
 pub(super) struct SingleProcess {
     aim: Aim,
-    name: &'static str,
+    name: Name,
     order: ProcessOrder,
     nodes: Vec<Node>,
     seen: Evidence,
 }
 
 impl SingleProcess {
-    pub(super) fn new(scheduled: &ScheduledFault, name: &'static str) -> Self {
+    pub(super) fn new(scheduled: &ScheduledFault, name: Name) -> Self {
         Self {
             aim: Aim::new(scheduled.variant.stops().unwrap_or(NodeSet::One), scheduled),
             name,
@@ -34,7 +35,7 @@ impl SingleProcess {
 
     fn give(&self, arena: Arena<'_>, order: ProcessOrder) -> Result<Evidence, FaultError> {
         let control = arena.node_control()?;
-        let responses = parallel::for_each(&self.nodes, |node| Ok(control.order(*node, self.name, order)));
+        let responses = parallel::for_each(&self.nodes, |node| Ok(control.order(*node, &self.name, order)));
         let mut evidence = Evidence::default();
         for (node, response) in self.nodes.iter().zip(responses) {
             match response? {
@@ -61,7 +62,7 @@ impl Fault for SingleProcess {
     fn start(&mut self, arena: Arena<'_>) -> Result<Vec<Node>, FaultError> {
         let control = arena.node_control()?;
         let runs = |node, state: &NodeState| {
-            matches!(state, NodeState::Running { .. }) && control.has_process(node, self.name)
+            matches!(state, NodeState::Running { .. }) && control.has_process(node, &self.name)
         };
         self.nodes = self.aim.choose(arena, runs)?;
         self.seen = self.give(arena, self.order)?;

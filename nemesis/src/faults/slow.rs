@@ -15,12 +15,17 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::{choose_links, instead_of_leader};
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::firewall_rules::FirewallRules;
 use super::{Arena, Effects, Evidence, Fault, FaultError, parallel};
 use crate::firewall::Firewall;
+use crate::host_feature::HostFeature;
 use crate::network::{Channel, Endpoint, NODE_LINK, ProbeRound};
 use crate::node::Node;
+use crate::schedule::LinksVariant;
 use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
 use crate::shaper::{BURST_BYTES, FIREWALL_ACTION, LATENCY_MS, Shaper};
 
 /// The bandwidth of a slow link, in bits per second.
@@ -43,6 +48,16 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(20);
 /// The maximum number of bursts, because a busy machine can make one inconclusive.
 const ATTEMPTS: usize = 6;
+
+pub(super) const SLOW: Definition = Definition {
+    name: "slow",
+    summary: "bandwidth from each node to the others is limited to 1 Mbit/s",
+    stream: 25,
+    disruption: Disruption::Network,
+    needs: &[HostFeature::Rates],
+    targets: || LinksVariant::ALL.map(Target::Links).into(),
+    build: |fault| Box::new(Slow::new(fault.clone())),
+};
 
 /// Slow links.
 pub(super) struct Slow {

@@ -12,9 +12,13 @@ use std::time::{Duration, Instant};
 use splitbrain_clock::real;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::{NodeState, ProcessError, ThreadStates, Throttle, Throttled, UnexpectedExit};
+use crate::schedule::Target;
 
 /// The tolerance of the kernel's CPU time accounting, which is a few ticks.
 const TICKS: Duration = Duration::from_millis(50);
@@ -22,6 +26,16 @@ const TICKS: Duration = Duration::from_millis(50);
 /// The timeout for the first stop.
 const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
+
+pub(super) const SLOW_CPU: Definition = Definition {
+    name: "slow-cpu",
+    summary: "processes get 20 % of the CPU time: they are paused and resumed several times a second",
+    stream: 18,
+    disruption: Disruption::Degrades,
+    needs: &[],
+    targets: || [NodeSet::One, NodeSet::Primaries].map(Target::Nodes).into(),
+    build: |fault| Box::new(SlowCpu::new(Aim::of(fault))),
+};
 
 /// A CPU throttling fault.
 pub(super) struct SlowCpu {

@@ -6,14 +6,29 @@
 use std::time::Duration;
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Effects, Evidence, Fault, FaultError, disk, require_disks};
+use crate::host_feature::HostFeature;
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::NodeState;
+use crate::schedule::Target;
 
 /// The delay of each sync: about that of an overloaded hard disk, and shorter than an election.
 const DELAY: Duration = Duration::from_millis(100);
 /// The number of attempts to observe a fast sync after healing, because the machine may be busy.
 const ATTEMPTS: usize = 20;
+
+pub(super) const SLOW_DISK: Definition = Definition {
+    name: "slow-disk",
+    summary: "each sync takes 100 ms longer",
+    stream: 29,
+    disruption: Disruption::Indirect,
+    needs: &[HostFeature::Disks],
+    targets: || NodeSet::ALL.map(Target::Nodes).into(),
+    build: |fault| Box::new(SlowDisk::new(Aim::of(fault))),
+};
 
 /// Slow disks.
 pub(super) struct SlowDisk {

@@ -8,14 +8,28 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::Node;
+use crate::node::NodeSet;
 use crate::process::{NodeState, ProcessError, UnexpectedExit};
 use crate::schedule::ScheduledFault;
+use crate::schedule::Target;
 
 /// The longest grace period. Supervisors allow more (90 s, 30 s), for systems with more work to finish.
 const GRACE_MAX: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(2);
+
+pub(super) const TERMINATE: Definition = Definition {
+    name: "terminate",
+    summary: "processes get SIGTERM, are killed if they do not exit, and are restarted",
+    stream: 16,
+    disruption: Disruption::Stops,
+    needs: &[],
+    targets: || NodeSet::ALL.map(Target::Nodes).into(),
+    build: |fault| Box::new(Terminate::new(Aim::of(fault), fault)),
+};
 
 /// A termination.
 pub(super) struct Terminate {

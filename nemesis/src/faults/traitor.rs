@@ -12,16 +12,33 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::clock::{TIMEOUT, control};
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::{Arena, Evidence, Fault, FaultError};
 use crate::node::{Node, names};
 use crate::process::{ByzantineStatus, NodeState};
 use crate::rng;
+use crate::schedule::Target;
 use crate::schedule::{ScheduledFault, TraitorVariant};
 
 /// The retry interval for a process that is not listening yet.
 const LISTEN_POLL: Duration = Duration::from_millis(5);
 /// The time needed to send a command to a paused node, without waiting for its execution.
 const SEND_TIMEOUT: Duration = Duration::from_millis(20);
+
+pub(super) const TRAITOR: Definition = Definition {
+    name: "traitor",
+    summary: "Byzantine nodes send conflicting messages to their peers",
+    stream: 33,
+    disruption: Disruption::Indirect,
+    needs: &[],
+    targets: || TraitorVariant::ALL.map(Target::Traitor).into(),
+    build: |fault| match fault.variant.target() {
+        Target::Traitor(variant) => Box::new(Traitor::new(variant, fault)),
+        _ => unlisted(fault),
+    },
+};
 
 /// A Byzantine fault.
 pub(super) struct Traitor {

@@ -1,12 +1,29 @@
 //! Rolling upgrades and downgrades: each fault terminates one node, and restarts it with the other version.
 
 use super::aim::Aim;
+use super::definition::Definition;
+use super::definition::Disruption;
+use super::definition::unlisted;
 use super::kill::Kill;
 use super::terminate::Terminate;
 use super::{Arena, Effects, Evidence, Fault, FaultError};
 use crate::node::{Node, NodeSet};
 use crate::process::NodeState;
+use crate::schedule::Target;
 use crate::schedule::{ScheduledFault, UpgradeVariant};
+
+pub(super) const UPGRADE: Definition = Definition {
+    name: "upgrade",
+    summary: "nodes are restarted in turn with the version that --upgrade-to selects",
+    stream: 36,
+    disruption: Disruption::Interrupts,
+    needs: &[],
+    targets: || UpgradeVariant::ALL.map(Target::Upgrade).into(),
+    build: |fault| match fault.variant.target() {
+        Target::Upgrade(variant) => Box::new(Upgrade::new(variant, fault)),
+        _ => unlisted(fault),
+    },
+};
 
 pub(super) struct Upgrade {
     variant: UpgradeVariant,

@@ -4,17 +4,18 @@ use super::Arena;
 use crate::grudge::{Grudge, PartitionShape};
 use crate::node::{Node, names};
 use crate::rng;
-use crate::schedule::FaultVariant;
+use crate::schedule::FaultSpec;
+use crate::schedule::Target;
 
 /// The random stream of a fault's seed that places the workloads. Lower ones belong to nodes.
 const STREAM: u64 = 1 << 16;
 
 /// Whether clients keep their links under this variant. Some must, because only a client that reaches both sides of a partition
 /// can expose a deposed leader.
-pub(super) fn spares_clients(variant: FaultVariant, has_leader: bool) -> bool {
-    match variant {
-        FaultVariant::Partition(PartitionShape::IsolatedLeader) => has_leader,
-        FaultVariant::Partition(shape) => shape == PartitionShape::Bridge || shape.is_one_way(),
+pub(super) fn spares_clients(variant: FaultSpec, has_leader: bool) -> bool {
+    match variant.target() {
+        Target::Partition(PartitionShape::IsolatedLeader) => has_leader,
+        Target::Partition(shape) => shape == PartitionShape::Bridge || shape.is_one_way(),
         _ => false,
     }
 }

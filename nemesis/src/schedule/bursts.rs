@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
 
 use super::generate::finish;
-use super::{FaultKind, FaultVariant, Moment, Schedule, ScheduledFault};
+use super::{FaultKind, FaultSpec, Moment, Schedule, ScheduledFault};
 use crate::rng;
 
 /// The random stream for bursts, distinct from those of fault types, timelines and rounds.
@@ -104,7 +104,7 @@ impl Bursts<'_> {
     }
 
     /// A random variant of a random type. `None` if the cluster is too small for all of them.
-    fn variant(&self, count: usize, rng: &mut ChaCha8Rng) -> Option<FaultVariant> {
+    fn variant(&self, count: usize, rng: &mut ChaCha8Rng) -> Option<FaultSpec> {
         let exist = |kind: FaultKind| {
             let mut variants = kind.variants(count);
             variants.retain(|variant| !variant.must_be_asked_for());
@@ -120,7 +120,7 @@ impl Bursts<'_> {
         rng::pick(&exist(kind), |_| 1, rng)
     }
 
-    fn fault(variant: FaultVariant, start_ms: u64, rng: &mut ChaCha8Rng) -> ScheduledFault {
+    fn fault(variant: FaultSpec, start_ms: u64, rng: &mut ChaCha8Rng) -> ScheduledFault {
         // Two in three do not wait for a moment, because a bug may need an unforeseen one.
         let waits = rng::below(3, rng) == 0;
         let when = waits.then(|| rng::pick(&Moment::ALL, |_| 1, rng));

@@ -1,28 +1,7 @@
 //! The variants of the faults `hold`, `action` and `upgrade`.
 
-use std::sync::{Mutex, PoisonError};
-
-/// The name of an action. serde would take a plain `&str` for a borrow of its input.
-pub type ActionName = &'static str;
-
 /// The variant of `action` that stands for any action of the system.
 pub const ANY_ACTION: &str = "any";
-
-/// Interns the name of an action for the life of the program. Variants are `Copy`, and a system has few actions.
-#[must_use]
-pub fn action_name(name: &str) -> &'static str {
-    static NAMES: Mutex<Vec<&'static str>> = Mutex::new(Vec::new());
-    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    names
-        .iter()
-        .copied()
-        .find(|known| *known == name)
-        .unwrap_or_else(|| {
-            let name: &'static str = String::leak(name.to_owned());
-            names.push(name);
-            name
-        })
-}
 
 /// Which messages are held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -75,10 +54,6 @@ impl HoldVariant {
 
     pub(crate) fn is_of_one_link(self) -> bool {
         matches!(self, Self::Connection | Self::Link)
-    }
-
-    pub(crate) fn aims_at_leader(self) -> bool {
-        matches!(self, Self::FromLeader | Self::ToLeader | Self::Leader)
     }
 
     /// Whether it holds what its nodes send, and what they receive.

@@ -1,24 +1,22 @@
 //! The variants of `corrupt-file` that let a node run on corrupted files.
 
-use super::{FaultVariant, action_name};
-use crate::schedule::handles::AddedVariant;
+use std::fmt;
 
-/// The smallest cluster that has a minority.
-pub(super) const NODES_MIN: usize = 3;
+use super::Name;
 
 /// How files are corrupted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Method {
     /// One bit of one file is flipped.
     BitFlip,
-    /// One file loses its end.
-    Truncation,
     /// The files get their earlier contents back.
     Rollback,
+    /// One file loses its end.
+    Truncation,
 }
 
 impl Method {
-    const ALL: [Self; 3] = [Self::BitFlip, Self::Truncation, Self::Rollback];
+    pub(crate) const ALL: [Self; 3] = [Self::BitFlip, Self::Truncation, Self::Rollback];
 
     fn name(self) -> &'static str {
         match self {
@@ -29,91 +27,52 @@ impl Method {
     }
 }
 
-/// The parameters of such a variant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Corruption {
-    /// Its name in schedules: `METHOD[:PATTERN]`.
-    pub(crate) name: &'static str,
+/// Such a variant, which schedules write as `METHOD[:PATTERN]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Corruption {
     pub(crate) method: Method,
-    pub(crate) pattern: &'static str,
+    pub(crate) pattern: Option<Name>,
 }
 
-/// The variants without a pattern.
-pub(super) fn variants() -> impl Iterator<Item = FaultVariant> {
-    Method::ALL.into_iter().filter_map(|method| named(method.name()))
+impl Corruption {
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        let (method, pattern) = match name.split_once(':') {
+            Some((method, pattern)) => (method, Some(pattern.parse().ok()?)),
+            None => (name, None),
+        };
+        let method = Method::ALL.into_iter().find(|it| it.name() == method)?;
+        Some(Self { method, pattern })
+    }
+
+    pub(crate) fn pattern(&self) -> &str {
+        self.pattern.as_deref().unwrap_or("*")
+    }
 }
 
-/// The variant of this name.
-pub(super) fn named(name: &str) -> Option<FaultVariant> {
-    // The name is interned, because variants are `Copy`.
-    let name = action_name(name);
-    let (method, pattern) = name.split_once(':').unwrap_or((name, "*"));
-    let method = Method::ALL.into_iter().find(|it| it.name() == method)?;
-    Some(
-        AddedVariant::MinorityCorruption(Corruption {
-            name,
-            method,
-            pattern,
-        })
-        .into(),
-    )
-}
-
-impl FaultVariant {
-    pub(crate) fn corruption(self) -> Option<Corruption> {
-        match self.added()? {
-            AddedVariant::MinorityCorruption(corruption) => Some(corruption),
-            _ => None,
-        }
-    }
-
-    /// Whether it corrupts files on a fixed minority of the nodes, which may keep running with them.
-    #[must_use]
-    pub fn corrupts_minority(self) -> bool {
-        self.corruption().is_some()
-    }
-
-    /// The pattern of the files that it [corrupts](Self::corrupts_minority).
-    #[must_use]
-    pub fn file_pattern(self) -> Option<&'static str> {
-        Some(self.corruption()?.pattern)
-    }
-
-    /// Whether it exists in a cluster of `count` nodes, with any file pattern.
-    pub(super) fn exists(self, count: usize) -> bool {
-        match self.added() {
-            Some(AddedVariant::MinorityCorruption(_)) => count >= NODES_MIN,
-            // `check_scope` knows the size of a scope.
-            Some(AddedVariant::LeaderStalls | AddedVariant::Wipe(_) | AddedVariant::Scoped { .. }) => true,
-            None if let Self::Partition(shape) = self => shape.exists(count),
-            None => self.kind().variants(count).contains(&self),
-        }
+impl fmt::Display for Corruption {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.method.name())?;
+        self.pattern.map_or(Ok(()), |pattern| write!(f, ":{pattern}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json, to_value};
-
-    use super::*;
-    use crate::schedule::{FaultKind, Intervals, Schedule};
+    use crate::schedule::{FaultKind, FaultSpec, Intervals, Schedule};
 
     #[test]
-    fn a_variant_is_stored_with_its_pattern() {
-        let stored = json!({"kind": "corrupt-file", "variant": "minority-bit-flip:wal/a:b*"});
-        let variant: FaultVariant = from_value(stored.clone()).unwrap();
-        assert_eq!(variant.file_pattern(), Some("wal/a:b*"));
-        assert_eq!(to_value(variant).unwrap(), stored);
-        assert!(variant.needs().is_empty() && variant.exists(3) && !variant.exists(2));
-        assert_eq!(named("leader-bit-flip:*"), None);
-    }
-
-    #[test]
-    fn a_custom_fault_of_the_same_name_is_not_a_corruption() {
-        let Some(FaultVariant::Custom(handle, nodes)) = named("minority-rollback") else {
-            panic!("the variant has no handle");
-        };
-        assert!(!FaultVariant::Custom(Box::leak(Box::new(*handle)), nodes).corrupts_minority());
+    fn a_variant_is_named_with_its_pattern() {
+        let name = "minority-bit-flip:wal/a:b*";
+        let fault = FaultSpec::named(FaultKind::CorruptFile, name).unwrap();
+        assert_eq!(
+            (fault.file_pattern(), fault.name().as_str()),
+            (Some("wal/a:b*"), name)
+        );
+        assert!(fault.needs().is_empty() && fault.exists(3) && !fault.exists(2));
+        assert_eq!(
+            FaultSpec::named(FaultKind::CorruptFile, "leader-bit-flip:*"),
+            None
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::room::{leave_someone_alive, leave_someone_to_pause, leave_the_leaders_clock};
 use super::rounds::{self, rounds};
-use super::{FaultKind, FaultVariant, Schedule, ScheduleError, ScheduledFault};
+use super::{FaultKind, FaultSpec, Schedule, ScheduleError, ScheduledFault};
 use crate::rng;
 
 /// The timing of a generated schedule, in milliseconds.
@@ -111,7 +111,7 @@ impl Schedule {
         time_limit_ms: u64,
         intervals: &Intervals,
         count: usize,
-        only: &BTreeSet<FaultVariant>,
+        only: &BTreeSet<FaultSpec>,
     ) -> Result<Self, ScheduleError> {
         let mut kinds: BTreeSet<FaultKind> = kinds.iter().copied().collect();
         if kinds.is_empty() {
@@ -209,8 +209,8 @@ pub(super) fn draw_fault(
 /// A shuffled bag of variants that is refilled when empty, so that each is used once before any is repeated. In the
 /// first bag, variants that target the leader come first, so that even a short run has one.
 pub(super) struct Bag {
-    variants: Vec<FaultVariant>,
-    left: Vec<FaultVariant>,
+    variants: Vec<FaultSpec>,
+    left: Vec<FaultSpec>,
     is_first: bool,
 }
 
@@ -219,13 +219,13 @@ impl Bag {
     pub(super) fn of(
         kind: FaultKind,
         count: usize,
-        only: &BTreeSet<FaultVariant>,
+        only: &BTreeSet<FaultSpec>,
     ) -> Result<Self, ScheduleError> {
         let mut variants = kind.variants(count);
         if variants.is_empty() {
             return Err(ScheduleError::TooFewNodes { kind, nodes: count });
         }
-        let named: Vec<FaultVariant> = only
+        let named: Vec<FaultSpec> = only
             .iter()
             .copied()
             .filter(|variant| variant.kind() == kind)
@@ -250,7 +250,7 @@ impl Bag {
         })
     }
 
-    pub(super) fn draw(&mut self, rng: &mut ChaCha8Rng) -> FaultVariant {
+    pub(super) fn draw(&mut self, rng: &mut ChaCha8Rng) -> FaultSpec {
         if self.left.is_empty() {
             self.left.clone_from(&self.variants);
             rng::shuffle(&mut self.left, rng);
@@ -267,6 +267,7 @@ impl Bag {
 
 #[cfg(test)]
 mod tests {
+    use crate::schedule::Target;
     use proptest::prelude::*;
 
     use super::*;
@@ -366,7 +367,7 @@ mod tests {
     fn schedules_written_by_hand_are_checked() {
         let fault = |id, start_ms, stop_ms| ScheduledFault {
             id,
-            variant: FaultVariant::Partition(PartitionShape::Halves),
+            variant: FaultSpec::partition(PartitionShape::Halves),
             start_ms,
             stop_ms,
             when: None,
@@ -408,25 +409,25 @@ mod tests {
                 ..fault(3, 1, 2)
             }])
         };
-        assert_eq!(named(FaultVariant::Kill(NodeSet::Named), 5), Ok(()));
+        assert_eq!(named(FaultKind::Kill.at(NodeSet::Named), 5), Ok(()));
         assert_eq!(
-            named(FaultVariant::Partition(PartitionShape::IsolatedLeader), 2),
+            named(FaultSpec::partition(PartitionShape::IsolatedLeader), 2),
             Ok(())
         );
         assert_eq!(
-            named(FaultVariant::Pause(NodeSet::One), 6)
+            named(FaultKind::Pause.at(NodeSet::One), 6)
                 .unwrap_err()
                 .to_string(),
             "fault 3 names n6, but the nodes are n1 to n5"
         );
         assert_eq!(
-            named(FaultVariant::Partition(PartitionShape::Bridge), 1)
+            named(FaultSpec::partition(PartitionShape::Bridge), 1)
                 .unwrap_err()
                 .to_string(),
             "fault 3 (partition bridge) names nodes, but its targets are determined by its variant and seed"
         );
         let nobody = ScheduledFault {
-            variant: FaultVariant::Kill(NodeSet::Named),
+            variant: FaultKind::Kill.at(NodeSet::Named),
             ..fault(3, 1, 2)
         };
         assert_eq!(
@@ -434,7 +435,7 @@ mod tests {
             "fault 3 (kill named) names no nodes"
         );
         let alone = ScheduledFault {
-            variant: FaultVariant::Kill(NodeSet::One),
+            variant: FaultKind::Kill.at(NodeSet::One),
             alone: true,
             ..fault(3, 1, 2)
         };
@@ -443,7 +444,10 @@ mod tests {
             "fault 3 (kill one) does not partition off any node that could be isolated; omit `alone`"
         );
         let everybody = ScheduledFault {
-            variant: FaultVariant::Membership(MembershipVariant::Leave),
+            variant: FaultSpec::new(
+                FaultKind::Membership,
+                Target::Membership(MembershipVariant::Leave),
+            ),
             nodes: Node::range(5),
             ..fault(3, 1, 2)
         };
@@ -484,8 +488,8 @@ mod tests {
                 prop_assert!(may_be_dropped || schedule.events.iter().any(|fault| fault.variant.kind() == kind));
             }
             let bends = |variant| schedule.events.iter().filter(move |fault| fault.variant == variant);
-            for back in bends(FaultVariant::Clock(ClockVariant::LeaderBack)) {
-                for slow in bends(FaultVariant::Drift(DriftVariant::LeaderSlow)) {
+            for back in bends(FaultSpec::new(FaultKind::Clock, Target::Clock(ClockVariant::LeaderBack))) {
+                for slow in bends(FaultSpec::new(FaultKind::Drift, Target::Drift(DriftVariant::LeaderSlow))) {
                     prop_assert!(back.stop_ms < slow.start_ms || slow.stop_ms < back.start_ms);
                 }
             }
@@ -506,7 +510,7 @@ mod tests {
             let schedule = Schedule::generate(seed, &kinds, 60_000, &intervals, count).unwrap();
             let of = |kind| schedule.events.iter().filter(move |fault| fault.variant.kind() == kind);
             for kill in of(FaultKind::Kill) {
-                let FaultVariant::Kill(set) = kill.variant else { unreachable!() };
+                let set = kill.variant.stops().unwrap();
                 let alive = count - set.size(count);
                 let pauses = of(FaultKind::Pause)
                     .filter(|pause| (kill.start_ms..kill.stop_ms).contains(&pause.start_ms))
@@ -582,7 +586,7 @@ mod tests {
             for kind in FaultKind::ALL.into_iter().filter(|kind| *kind != FaultKind::Partition) {
                 let mut variants = kind.variants(5);
                 variants.retain(|variant| !variant.must_be_asked_for());
-                let drawn: Vec<FaultVariant> =
+                let drawn: Vec<FaultSpec> =
                     generate(seed, &[kind], 300_000).events.iter().map(|fault| fault.variant).collect();
                 let may_aim = variants.iter().any(|variant| variant.aims_at_leader());
                 prop_assert_eq!(drawn[0].aims_at_leader(), may_aim);

@@ -1,18 +1,13 @@
-//! The fault types, with their names, host requirements and variants.
+//! The fault types. Their properties come from their definitions, in [`faults`](crate::faults).
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::control::{ANY_ACTION, HoldVariant, UpgradeVariant};
-use super::corruption;
 use super::custom::CustomFault;
-use super::links::{DelayVariant, LinksVariant};
-use super::variants::{
-    ClockVariant, DriftVariant, FaultVariant, FileCorruption, LossVariant, MembershipVariant, TraitorVariant,
-};
-use crate::grudge::{CutShape, PartitionShape};
+use super::{FaultSpec, Target};
+use crate::faults::Disruption;
 use crate::host_feature::HostFeature;
 use crate::node::NodeSet;
 
@@ -143,133 +138,33 @@ impl FaultKind {
     /// Its name on the command line, in schedules and in reports.
     #[must_use]
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Partition => "partition",
-            Self::Kill => "kill",
-            Self::Pause => "pause",
-            Self::Loss => "loss",
-            Self::Drift => "drift",
-            Self::Clock => "clock",
-            Self::Cut => "cut",
-            Self::Delay => "delay",
-            Self::Reorder => "reorder",
-            Self::Duplicate => "duplicate",
-            Self::Corrupt => "corrupt",
-            Self::Slow => "slow",
-            Self::Terminate => "terminate",
-            Self::CrashLoop => "crash-loop",
-            Self::SlowCpu => "slow-cpu",
-            Self::Memory => "memory",
-            Self::Power => "power",
-            Self::TornWrite => "torn-write",
-            Self::DiskFull => "disk-full",
-            Self::DiskError => "disk-error",
-            Self::SlowDisk => "slow-disk",
-            Self::CorruptFile => "corrupt-file",
-            Self::Membership => "membership",
-            Self::Traitor => "traitor",
-            Self::Hold => "hold",
-            Self::Action => "action",
-            Self::Upgrade => "upgrade",
-            Self::Custom(fault) => fault.name,
-        }
+        self.definition().map_or_else(|custom| custom.name, |it| it.name)
     }
 
-    /// The random stream that generates its faults. Do not renumber these, because that changes the meaning of every
-    /// seed.
+    /// The random stream that generates its faults.
     pub(super) fn stream(self) -> u64 {
-        match self {
-            Self::Partition => 0,
-            Self::Kill => 1,
-            Self::Pause => 2,
-            Self::Loss => 3,
-            Self::Drift => 4,
-            Self::Clock => 5,
-            Self::Terminate => 16,
-            Self::CrashLoop => 17,
-            Self::SlowCpu => 18,
-            Self::Memory => 31,
-            Self::Power => 19,
-            Self::Cut => 20,
-            Self::Delay => 21,
-            Self::Reorder => 22,
-            Self::Duplicate => 23,
-            Self::Corrupt => 24,
-            Self::Slow => 25,
-            Self::TornWrite => 26,
-            Self::DiskFull => 27,
-            Self::DiskError => 28,
-            Self::SlowDisk => 29,
-            Self::CorruptFile => 30,
-            Self::Membership => 32,
-            Self::Traitor => 33,
-            Self::Hold => 34,
-            Self::Action => 35,
-            Self::Upgrade => 36,
-            Self::Custom(fault) => fault.stream(),
-        }
+        self.definition().map_or_else(CustomFault::stream, |it| it.stream)
     }
 
     /// What it does, in a line.
     #[must_use]
     pub fn summary(self) -> &'static str {
-        match self {
-            Self::Partition => "network partition: nodes drop packets from other nodes",
-            Self::Kill => "processes are killed with SIGKILL, then restarted",
-            Self::Pause => "processes are paused with SIGSTOP, then resumed",
-            Self::Loss => "packet loss between nodes",
-            Self::Drift => "clocks run 8 % too fast or too slow, which lease reads must tolerate",
-            Self::Clock => "clock skew: clocks jump ahead, stop, or alternate between the two",
-            Self::Cut => {
-                "nodes or clients are disconnected: a third of the nodes, random links, flapping links, connection resets"
-            }
-            Self::Delay => "packets between nodes are delayed, but stay in order",
-            Self::Reorder => "one in four packets between nodes is delayed and arrives out of order",
-            Self::Duplicate => "one in four packets between nodes is duplicated",
-            Self::Corrupt => "a bit is flipped in one in ten packets between nodes, which checksums detect",
-            Self::Slow => "bandwidth from each node to the others is limited to 1 Mbit/s",
-            Self::Terminate => "processes get SIGTERM, are killed if they do not exit, and are restarted",
-            Self::CrashLoop => "processes are killed with SIGKILL repeatedly, soon after each restart",
-            Self::Power => "power failure: processes are killed with SIGKILL, and all unsynced data is lost",
-            Self::TornWrite => "power failure in which a random subset of the unsynced sectors survives",
-            Self::DiskFull => "disks are full: writes that extend a file fail with ENOSPC",
-            Self::DiskError => "disks fail: reads, writes and syncs fail with EIO",
-            Self::SlowDisk => "each sync takes 100 ms longer",
-            Self::CorruptFile => {
-                "a process is killed and restarted with a corrupted log, and must exit; under minority-*, it may keep running"
-            }
-            Self::Membership => {
-                "membership changes: a spare node joins, a member leaves, or a spare replaces a member"
-            }
-            Self::Traitor => "Byzantine nodes send conflicting messages to their peers",
-            Self::Hold => "messages between nodes are held, and arrive in order when the fault ends",
-            Self::Action => {
-                "an administrative action of the system, such as a compaction; the variant is its name"
-            }
-            Self::Upgrade => "nodes are restarted in turn with the version that --upgrade-to selects",
-            Self::Custom(fault) => fault.summary,
-            Self::Memory => "processes cannot allocate more memory",
-            Self::SlowCpu => {
-                "processes get 20 % of the CPU time: they are paused and resumed several times a second"
-            }
+        self.definition()
+            .map_or_else(|custom| custom.summary, |it| it.summary)
+    }
+
+    pub(super) fn disruption(self) -> Disruption {
+        match self.definition() {
+            Ok(definition) => definition.disruption,
+            Err(custom) if custom.stops_nodes => Disruption::Stops,
+            Err(_) => Disruption::Degrades,
         }
     }
 
     /// Whether it is a network fault.
     #[must_use]
     pub fn strikes_the_network(self) -> bool {
-        matches!(
-            self,
-            Self::Partition
-                | Self::Loss
-                | Self::Cut
-                | Self::Delay
-                | Self::Reorder
-                | Self::Duplicate
-                | Self::Corrupt
-                | Self::Slow
-                | Self::Hold
-        )
+        self.disruption() == Disruption::Network
     }
 
     /// Whether some of its variants partition nodes from each other: see
@@ -286,11 +181,7 @@ impl FaultKind {
 
     /// Whether it needs a running process when it starts.
     pub(super) fn needs_a_process(self) -> bool {
-        !self.strikes_the_network()
-            && !matches!(
-                self,
-                Self::SlowDisk | Self::Membership | Self::Traitor | Self::Action
-            )
+        !matches!(self.disruption(), Disruption::Network | Disruption::Indirect)
     }
 
     /// Whether a fault of this type can begin while another of the same type is active. Only a trigger can aim a second
@@ -312,104 +203,25 @@ impl FaultKind {
         usize::from(self == Self::Membership)
     }
 
-    /// The host features that it needs in addition to a sandbox. A [variant](FaultVariant::needs) may need fewer.
+    /// The host features that it needs in addition to a sandbox. A [variant](FaultSpec::needs) may need fewer.
     #[must_use]
     pub fn needs(self) -> &'static [HostFeature] {
-        match self {
-            Self::Custom(fault) => fault.needs,
-            Self::Partition => &[HostFeature::Cuts],
-            Self::Loss => &[HostFeature::Losses],
-            Self::Cut => &[HostFeature::Cuts, HostFeature::Resets],
-            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Hold => {
-                &[HostFeature::Queues]
-            }
-            Self::Slow => &[HostFeature::Rates],
-            Self::Kill | Self::Pause | Self::Drift | Self::Clock => &[],
-            Self::Terminate
-            | Self::CrashLoop
-            | Self::SlowCpu
-            | Self::Memory
-            | Self::Membership
-            | Self::Traitor
-            | Self::Action
-            | Self::Upgrade => &[],
-            Self::Power | Self::TornWrite => &[HostFeature::Disks],
-            Self::DiskFull | Self::DiskError | Self::SlowDisk | Self::CorruptFile => &[HostFeature::Disks],
-        }
+        self.definition()
+            .map_or_else(|custom| custom.needs, |it| it.needs)
     }
 
     /// Its variants that exist for a cluster of `count` nodes.
     #[must_use]
-    pub fn variants(self, count: usize) -> Vec<FaultVariant> {
-        let shapes = PartitionShape::ALL
-            .into_iter()
-            .filter(|shape| shape.exists(count));
-        let sets = NodeSet::ALL.into_iter().filter(|set| set.exists(count));
-        match self {
-            Self::Custom(fault) => {
-                let targets = sets.filter(|set| fault.targets.contains(set));
-                targets.map(|set| FaultVariant::Custom(fault, set)).collect()
-            }
-            Self::Partition => shapes.map(FaultVariant::Partition).collect(),
-            Self::Kill => sets.map(FaultVariant::Kill).collect(),
-            Self::Pause => sets.map(FaultVariant::Pause).collect(),
-            Self::Loss => {
-                let variants = LossVariant::ALL.into_iter();
-                variants.filter(|_| count >= 2).map(FaultVariant::Loss).collect()
-            }
-            Self::Drift if count > 0 => DriftVariant::ALL.map(FaultVariant::Drift).into(),
-            Self::Clock if count > 0 => ClockVariant::ALL.map(FaultVariant::Clock).into(),
-            Self::Drift | Self::Clock => Vec::new(),
-            Self::Cut => {
-                let shapes = CutShape::ALL.into_iter().filter(|shape| shape.exists(count));
-                shapes.map(FaultVariant::Cut).collect()
-            }
-            Self::Delay | Self::Reorder | Self::Duplicate | Self::Corrupt | Self::Slow | Self::Hold
-                if count < 2 =>
-            {
-                Vec::new()
-            }
-            Self::Delay => DelayVariant::ALL.map(FaultVariant::Delay).into(),
-            Self::Reorder => LinksVariant::ALL.map(FaultVariant::Reorder).into(),
-            Self::Duplicate => LinksVariant::ALL.map(FaultVariant::Duplicate).into(),
-            Self::Corrupt => LinksVariant::ALL.map(FaultVariant::Corrupt).into(),
-            Self::Slow => LinksVariant::ALL.map(FaultVariant::Slow).into(),
-            Self::Hold => HoldVariant::ALL.map(FaultVariant::Hold).into(),
-            Self::Action | Self::Upgrade if count == 0 => Vec::new(),
-            Self::Action => vec![FaultVariant::Action(ANY_ACTION)],
-            Self::Upgrade => UpgradeVariant::ALL.map(FaultVariant::Upgrade).into(),
-            Self::Terminate => sets.map(FaultVariant::Terminate).collect(),
-            Self::CrashLoop => few(count).map(FaultVariant::CrashLoop).collect(),
-            Self::SlowCpu => few(count).map(FaultVariant::SlowCpu).collect(),
-            Self::Memory => some(count).map(FaultVariant::Memory).collect(),
-            Self::Power => {
-                let strict = sets.clone().map(FaultVariant::StrictPower);
-                sets.map(FaultVariant::Power).chain(strict).collect()
-            }
-            Self::TornWrite => {
-                let strict = sets.clone().map(FaultVariant::StrictTornWrite);
-                sets.map(FaultVariant::TornWrite).chain(strict).collect()
-            }
-            Self::DiskFull => some(count).map(FaultVariant::DiskFull).collect(),
-            Self::DiskError => some(count).map(FaultVariant::DiskError).collect(),
-            Self::SlowDisk => sets.map(FaultVariant::SlowDisk).collect(),
-            Self::CorruptFile if count > 0 => {
-                let of_minority = corruption::variants().filter(|variant| variant.exists(count));
-                let of_log = FileCorruption::ALL.map(FaultVariant::CorruptFile);
-                of_log.into_iter().chain(of_minority).collect()
-            }
-            Self::CorruptFile => Vec::new(),
-            Self::Membership => {
-                let variants = MembershipVariant::ALL.into_iter();
-                let exist = variants.filter(|variant| variant.exists(count));
-                exist.map(FaultVariant::Membership).collect()
-            }
-            Self::Traitor => {
-                let variants = TraitorVariant::ALL.into_iter();
-                let exist = variants.filter(|variant| variant.exists(count));
-                exist.map(FaultVariant::Traitor).collect()
-            }
-        }
+    pub fn variants(self, count: usize) -> Vec<FaultSpec> {
+        let of_custom = |custom: &CustomFault| {
+            let sets = NodeSet::ALL
+                .into_iter()
+                .filter(|set| custom.targets.contains(set));
+            sets.map(Target::Nodes).collect()
+        };
+        let targets = self.definition().map_or_else(of_custom, |it| (it.targets)());
+        let existing = targets.into_iter().filter(|target| target.exists(count));
+        existing.map(|target| FaultSpec::new(self, target)).collect()
     }
 }
 
@@ -428,16 +240,4 @@ impl FromStr for FaultKind {
             .find(|kind| kind.name() == text)
             .ok_or_else(|| FaultKindError(text.to_owned()))
     }
-}
-
-/// The node sets for faults that stop processes and must leave a majority.
-fn some(count: usize) -> impl Iterator<Item = NodeSet> {
-    let sets = [NodeSet::One, NodeSet::Minority, NodeSet::Primaries];
-    sets.into_iter().filter(move |set| set.exists(count))
-}
-
-/// The node sets for faults that rarely affect many nodes at once, or would leave none to serve.
-fn few(count: usize) -> impl Iterator<Item = NodeSet> {
-    let sets = [NodeSet::One, NodeSet::Primaries];
-    sets.into_iter().filter(move |set| set.exists(count))
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand_chacha::ChaCha8Rng;
 
 use super::generate::{Bag, draw_fault, finish};
-use super::{FaultKind, FaultVariant, Intervals, Schedule, ScheduleError};
+use super::{FaultKind, FaultSpec, Intervals, Schedule, ScheduleError};
 use crate::rng;
 
 /// The first random stream of the timelines, above those of the fault types.
@@ -22,7 +22,7 @@ pub struct Mixture {
     /// The relative frequency of each type. The default is 1.
     pub weights: BTreeMap<FaultKind, u32>,
     /// The variants to use. A type with none in this set uses all of its variants.
-    pub variants: BTreeSet<FaultVariant>,
+    pub variants: BTreeSet<FaultSpec>,
 }
 
 impl Mixture {
@@ -196,8 +196,8 @@ mod tests {
 
     #[test]
     fn only_the_variants_that_are_named_strike() {
-        let isolated = FaultVariant::Partition(PartitionShape::IsolatedLeader);
-        let all = FaultVariant::Kill(NodeSet::All);
+        let isolated = FaultSpec::partition(PartitionShape::IsolatedLeader);
+        let all = FaultKind::Kill.at(NodeSet::All);
         for overlap in [None, Some(2)] {
             let only = Mixture {
                 variants: BTreeSet::from([isolated, all]),
@@ -206,12 +206,12 @@ mod tests {
             let (mut partitions, mut others) = (0, BTreeSet::new());
             for seed in 0..20 {
                 for fault in generate(seed, 30_000, &only).unwrap().events {
-                    match fault.variant {
-                        FaultVariant::Partition(_) => {
+                    match fault.variant.kind() {
+                        FaultKind::Partition => {
                             assert_eq!(fault.variant, isolated);
                             partitions += 1;
                         }
-                        FaultVariant::Loss(_) => drop(others.insert(fault.variant)),
+                        FaultKind::Loss => drop(others.insert(fault.variant)),
                         _ => {}
                     }
                 }
@@ -228,7 +228,7 @@ mod tests {
             &Intervals::for_time_limit(30_000),
             2,
             &Mixture {
-                variants: BTreeSet::from([FaultVariant::Partition(PartitionShape::Bridge)]),
+                variants: BTreeSet::from([FaultSpec::partition(PartitionShape::Bridge)]),
                 ..Mixture::default()
             },
         );

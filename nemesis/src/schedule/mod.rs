@@ -10,16 +10,18 @@ mod control;
 pub(crate) mod corruption;
 mod custom;
 mod generate;
-pub(crate) mod handles;
 mod kinds;
 mod links;
 mod mixture;
 mod moment;
+mod name;
 mod repeat;
 mod room;
 mod rounds;
 mod scope;
 mod sequence;
+mod spec;
+mod target;
 mod trigger;
 mod variants;
 
@@ -30,20 +32,23 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 pub use bursts::Bursts;
-pub use control::{ANY_ACTION, ActionName, HoldVariant, UpgradeVariant, action_name};
+pub use control::{ANY_ACTION, HoldVariant, UpgradeVariant};
 pub use custom::CustomFault;
 pub use generate::Intervals;
 pub use kinds::{FaultKind, FaultKindError};
 pub use links::{DelayVariant, LinksVariant};
 pub use mixture::Mixture;
 pub use moment::{Moment, Moments, NoMoments};
+pub use name::{NAME_BYTES_MAX, Name};
 pub use scope::{Request, Scope};
 pub use sequence::Sequence;
+pub use spec::{FaultName, FaultSpec, Naming};
+pub use target::Target;
 pub(crate) use trigger::split_group;
 pub use trigger::{EventKind, FileOp, Selector, Trigger};
 pub use variants::{
-    ClockVariant, DRIFT, DRIFT_PPM, DriftVariant, FaultVariant, FileCorruption, LossVariant,
-    MembershipVariant, Naming, TraitorVariant,
+    ClockVariant, DRIFT, DRIFT_PPM, DriftVariant, FileCorruption, LossVariant, MembershipVariant,
+    TraitorVariant,
 };
 
 use crate::grudge::Grudge;
@@ -58,7 +63,7 @@ pub struct ScheduledFault {
     pub id: u32,
     /// Its type and variant.
     #[serde(flatten)]
-    pub variant: FaultVariant,
+    pub variant: FaultSpec,
     /// When it starts.
     pub start_ms: u64,
     /// When it stops.
@@ -86,7 +91,7 @@ pub struct ScheduledFault {
 impl ScheduledFault {
     /// A fault that chooses its nodes by its variant, and has no moment or trigger.
     #[must_use]
-    pub fn new(variant: FaultVariant, start_ms: u64, stop_ms: u64, seed: u64) -> Self {
+    pub fn new(variant: FaultSpec, start_ms: u64, stop_ms: u64, seed: u64) -> Self {
         Self {
             id: 0,
             variant,
@@ -136,7 +141,8 @@ impl ScheduledFault {
     /// Whether it has no scope, and blocks one direction of the links of its nodes.
     #[must_use]
     pub fn is_one_way(&self) -> bool {
-        matches!(self.variant, FaultVariant::Partition(shape) if shape.is_one_way())
+        self.variant.scope().is_none()
+            && matches!(self.variant.target(), Target::Partition(shape) if shape.is_one_way())
     }
 
     /// Its latest start. If it waits for a moment, that is after half of its duration.
@@ -164,12 +170,13 @@ impl ScheduledFault {
 
     /// The links to block, given the variant, the named nodes, the seed and the leaders.
     pub(crate) fn drawn_grudge(&self, nodes: &[Node], primaries: &[Node]) -> Grudge {
-        match self.variant {
-            FaultVariant::Partition(shape) if self.nodes.is_empty() => {
+        match self.variant.target() {
+            _ if self.variant.scope().is_some() => Grudge::default(),
+            Target::Partition(shape) if self.nodes.is_empty() => {
                 shape.grudge(nodes, primaries, &mut rng::from_seed(self.seed))
             }
-            FaultVariant::Partition(shape) => shape.grudge_against(&self.nodes, nodes),
-            FaultVariant::Cut(shape) => shape.grudge(&self.nodes, nodes, &mut rng::from_seed(self.seed)),
+            Target::Partition(shape) => shape.grudge_against(&self.nodes, nodes),
+            Target::Cut(shape) => shape.grudge(&self.nodes, nodes, &mut rng::from_seed(self.seed)),
             _ => Grudge::default(),
         }
     }
@@ -288,7 +295,7 @@ pub enum ScheduleError {
     #[error("{variant} is impossible in a cluster of {nodes}; use more nodes, or omit it")]
     NoVariant {
         /// The variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
         /// The size of the cluster.
         nodes: usize,
     },
@@ -331,7 +338,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
     },
     /// A membership change would remove every member.
     #[error("fault {id} ({variant}) names every member of the cluster, so that none would be left")]
@@ -339,7 +346,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
     },
     /// A fault sets `alone`, but isolates no node.
     #[error("fault {id} ({variant}) does not partition off any node that could be isolated; omit `alone`")]
@@ -347,7 +354,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
     },
     /// A fault of a `named` variant names no nodes.
     #[error("fault {id} ({variant}) names no nodes")]
@@ -355,7 +362,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultVariant,
+        variant: FaultSpec,
     },
 }
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{ClockVariant, DriftVariant, FaultKind, FaultVariant, ScheduledFault};
+use super::{ClockVariant, DriftVariant, FaultKind, FaultSpec, ScheduledFault};
 use crate::node::NodeSet;
+use crate::schedule::Target;
 
 /// A pause that starts while every node is down has no target, and cannot be confirmed. Such a kill is reduced to fewer
 /// nodes. In a cluster of one node, the pause is dropped instead.
@@ -15,7 +16,7 @@ pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: us
         .collect();
     let mut dropped: BTreeSet<u64> = BTreeSet::new();
     for fault in events.iter_mut() {
-        let FaultVariant::Kill(set) = &mut fault.variant else {
+        let (FaultKind::Kill, Target::Nodes(set)) = (fault.variant.kind(), fault.variant.target()) else {
             continue;
         };
         let in_force = fault.start_ms..fault.stop_ms;
@@ -26,7 +27,7 @@ pub(super) fn leave_someone_to_pause(events: &mut Vec<ScheduledFault>, count: us
             .into_iter()
             .find(|set| set.size(count) < count);
         match smaller {
-            Some(smaller) => *set = smaller,
+            Some(smaller) => fault.variant = fault.variant.with_set(smaller),
             None => dropped.extend(pauses.range(in_force)),
         }
     }
@@ -91,7 +92,7 @@ pub(super) fn leave_someone_alive(events: &mut Vec<ScheduledFault>, count: usize
 
 /// Only one fault can skew a clock at a time. If two would target the leader's, one targets another node instead.
 pub(super) fn leave_the_leaders_clock(events: &mut [ScheduledFault]) {
-    let back = FaultVariant::Clock(ClockVariant::LeaderBack);
+    let back = FaultSpec::new(FaultKind::Clock, Target::Clock(ClockVariant::LeaderBack));
     let neighbors = Neighbors::of(events);
     for index in 0..events.len() {
         let ScheduledFault {
@@ -100,7 +101,7 @@ pub(super) fn leave_the_leaders_clock(events: &mut [ScheduledFault]) {
             stop_ms,
             ..
         } = events[index];
-        if variant != FaultVariant::Drift(DriftVariant::LeaderSlow) {
+        if variant != FaultSpec::new(FaultKind::Drift, Target::Drift(DriftVariant::LeaderSlow)) {
             continue;
         }
         let is_taken = |other: &usize| {
@@ -109,7 +110,7 @@ pub(super) fn leave_the_leaders_clock(events: &mut [ScheduledFault]) {
         };
         let near = neighbors.active_between(start_ms.saturating_sub(LATE_MS), stop_ms + LATE_MS);
         if near.iter().any(is_taken) {
-            events[index].variant = FaultVariant::Drift(DriftVariant::OneFast);
+            events[index].variant = FaultSpec::new(FaultKind::Drift, Target::Drift(DriftVariant::OneFast));
         }
     }
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng as _;
 
-use super::{FaultKind, FaultVariant, Intervals, Moment, ScheduledFault};
+use super::{FaultKind, FaultSpec, Intervals, Moment, ScheduledFault};
 use crate::grudge::PartitionShape;
 use crate::node::NodeSet;
 use crate::rng;
@@ -117,7 +117,7 @@ impl Table<'_> {
             return None;
         }
         self.push(
-            FaultVariant::Partition(PartitionShape::IsolatedLeader),
+            FaultSpec::partition(PartitionShape::IsolatedLeader),
             self.now_ms,
             healed_ms,
         );
@@ -156,7 +156,7 @@ impl Table<'_> {
             return false;
         }
         let shape = self.shape();
-        self.push(FaultVariant::Partition(shape), self.now_ms, healed_ms);
+        self.push(FaultSpec::partition(shape), self.now_ms, healed_ms);
         if let Some(kind) = kind {
             self.push(of(kind, set), strikes_ms, strikes_ms + struck_ms);
         }
@@ -189,7 +189,7 @@ impl Table<'_> {
         rng::between(within(least_ms), within(most_ms), &mut self.rng)
     }
 
-    fn push(&mut self, variant: FaultVariant, start_ms: u64, stop_ms: u64) {
+    fn push(&mut self, variant: FaultSpec, start_ms: u64, stop_ms: u64) {
         self.faults.push(ScheduledFault {
             id: 0,
             variant,
@@ -205,10 +205,10 @@ impl Table<'_> {
     }
 }
 
-fn of(kind: FaultKind, set: NodeSet) -> FaultVariant {
+fn of(kind: FaultKind, set: NodeSet) -> FaultSpec {
     match kind {
-        FaultKind::Pause => FaultVariant::Pause(set),
-        _ => FaultVariant::Kill(set),
+        FaultKind::Pause => FaultKind::Pause.at(set),
+        _ => FaultKind::Kill.at(set),
     }
 }
 
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
     use crate::schedule::Schedule;
 
-    const ISOLATED_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
+    const ISOLATED_LEADER: FaultSpec = FaultSpec::partition(PartitionShape::IsolatedLeader);
 
     fn schedule(seed: u64, kinds: &[FaultKind], time_limit_ms: u64) -> Vec<ScheduledFault> {
         let intervals = Intervals::for_time_limit(time_limit_ms);
@@ -240,15 +240,15 @@ mod tests {
             let over_healing = |shape, variant| {
                 let partitions = faults
                     .iter()
-                    .filter(|fault| fault.variant == FaultVariant::Partition(shape));
+                    .filter(|fault| fault.variant == FaultSpec::partition(shape));
                 let mut pairs = partitions.flat_map(|parted| faults.iter().map(move |other| (parted, other)));
                 pairs.any(|(parted, other)| {
                     other.variant == variant && (other.start_ms..other.stop_ms).contains(&parted.stop_ms)
                 })
             };
             let (all, leader) = (
-                FaultVariant::Kill(NodeSet::All),
-                FaultVariant::Pause(NodeSet::Primaries),
+                FaultKind::Kill.at(NodeSet::All),
+                FaultKind::Pause.at(NodeSet::Primaries),
             );
             assert!(
                 over_healing(PartitionShape::IsolatedLeader, all),

@@ -1,51 +1,50 @@
-//! Scopes, which restrict a fault to a part of the cluster, and the variants that erase a node's data.
+//! Scopes, which restrict a fault to a part of the cluster.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use super::{FaultKind, FaultVariant, action_name};
+use super::{FaultKind, FaultSpec, Name, Target};
 use crate::groups::{self, NodeGroup};
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::NodeSet;
-use crate::schedule::handles::AddedVariant;
 
 /// The end of a link at which the clients are.
 const CLIENTS: &str = "clients";
 
 /// The part of a cluster that a fault can affect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// The nodes of a group, or the links between them: `db`.
-    Group(&'static str),
+    Group(Name),
     /// One process on the nodes of a group: `db.sentinel`.
-    Process(&'static str, &'static str),
+    Process(Name, Name),
     /// The links between two groups: `app/db`.
-    Links(&'static str, &'static str),
+    Links(Name, Name),
     /// The links between the clients and a group, by default the first: `clients/app`, `clients`.
-    Clients(Option<&'static str>),
+    Clients(Option<Name>),
 }
 
 impl Scope {
     /// The scope of the group with this name.
     #[must_use]
     pub fn group(name: &str) -> Self {
-        Self::Group(action_name(name))
+        Self::Group(Name::checked(name))
     }
 
     /// The scope of the links between the groups with these names.
     #[must_use]
     pub fn links(first: &str, second: &str) -> Self {
-        Self::Links(action_name(first), action_name(second))
+        Self::Links(Name::checked(first), Name::checked(second))
     }
 
     /// The group among whose nodes `variant` selects its targets, and the group at the other end of their links.
     pub(crate) fn resolve(
         self,
-        variant: FaultVariant,
+        variant: FaultSpec,
         groups: &[NodeGroup],
     ) -> Result<(&NodeGroup, Option<&NodeGroup>), String> {
-        let find = |name| groups::find(groups, name);
+        let find = |name: Name| groups::find(groups, &name);
         match self {
             Self::Group(name) | Self::Process(name, _) | Self::Clients(Some(name)) => Ok((find(name)?, None)),
             Self::Clients(None) => Ok((groups.first().ok_or("the cluster has no groups")?, None)),
@@ -62,24 +61,28 @@ impl Scope {
     }
 
     /// Checks that a variant without a scope can have this one in some cluster.
-    fn admits(self, variant: FaultVariant) -> Result<(), &'static str> {
+    fn admits(self, variant: FaultSpec) -> Result<(), &'static str> {
         use FaultKind::{Action, Membership, Partition, Traitor, Upgrade};
-        use FaultVariant::{Cut, Kill, Pause};
         let kind = variant.kind();
-        let needs_three_sides = matches!(variant, FaultVariant::Partition(shape) if !shape.takes_names());
+        let needs_three_sides = matches!(variant.target, Target::Partition(shape) if !shape.takes_names());
         Err(match self {
             _ if matches!(kind, Action | Membership | Traitor | Upgrade)
-                || variant.added().is_some() && !variant.erases_data() =>
+                || variant.corrupts_minority()
+                || variant == FaultSpec::LEADER_STALLS =>
             {
                 "it selects its own nodes; omit the scope"
             }
-            Self::Process(..) if !matches!(variant, Kill(_) | Pause(_)) => {
+            Self::Process(..)
+                if !matches!(kind, FaultKind::Kill | FaultKind::Pause) || variant.erases_data() =>
+            {
                 "only kill and pause can affect a single process; name only the group"
             }
             Self::Clients(_) if kind != Partition => {
                 "only partition can affect the links of clients; use that"
             }
-            Self::Links(..) if !kind.strikes_the_network() || variant == Cut(CutShape::Clients) => {
+            Self::Links(..)
+                if !kind.strikes_the_network() || variant.target == Target::Cut(CutShape::Clients) =>
+            {
                 "it does not affect the links between nodes; name one group"
             }
             Self::Links(..) | Self::Clients(_) if needs_three_sides => {
@@ -106,18 +109,20 @@ impl FromStr for Scope {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // The text is interned, because variants are `Copy`.
-        let text = action_name(text);
         let is_name = |name: &str| !name.is_empty() && !name.contains(['/', '.', '@']);
         Ok(match (text.split_once('/'), text.split_once('.')) {
-            (Some((CLIENTS, group) | (group, CLIENTS)), _) if is_name(group) => Self::Clients(Some(group)),
-            (Some((first, second)), _) if is_name(first) && first == second => Self::Group(first),
-            (Some((first, second)), _) if is_name(first) && is_name(second) => Self::Links(first, second),
+            (Some((CLIENTS, group) | (group, CLIENTS)), _) if is_name(group) => {
+                Self::Clients(Some(group.parse()?))
+            }
+            (Some((first, second)), _) if is_name(first) && first == second => Self::Group(first.parse()?),
+            (Some((first, second)), _) if is_name(first) && is_name(second) => {
+                Self::Links(first.parse()?, second.parse()?)
+            }
             (None, Some((group, process))) if is_name(group) && !process.is_empty() => {
-                Self::Process(group, process)
+                Self::Process(group.parse()?, process.parse()?)
             }
             _ if text == CLIENTS => Self::Clients(None),
-            _ if is_name(text) => Self::Group(text),
+            _ if is_name(text) => Self::Group(text.parse()?),
             _ => {
                 return Err(format!(
                     "`{text}` is not a scope; write GROUP, GROUP.PROCESS, GROUP/GROUP or {CLIENTS}/GROUP"
@@ -127,22 +132,20 @@ impl FromStr for Scope {
     }
 }
 
-impl FaultVariant {
+impl FaultSpec {
     /// The same variant in this scope.
     #[must_use]
     pub fn within(self, scope: Scope) -> Self {
-        let variant = self.unscoped();
-        let name = action_name(&format!("{}@{scope}", variant.name()));
-        AddedVariant::Scoped { variant, scope, name }.into()
+        Self {
+            scope: Some(scope),
+            ..self
+        }
     }
 
     /// Its scope, if it has one.
     #[must_use]
     pub fn scope(self) -> Option<Scope> {
-        match self.added()? {
-            AddedVariant::Scoped { scope, .. } => Some(scope),
-            _ => None,
-        }
+        self.scope
     }
 
     /// The group among whose nodes it selects its targets, if it has a valid scope.
@@ -154,30 +157,7 @@ impl FaultVariant {
     /// The same variant for the whole cluster.
     #[must_use]
     pub fn unscoped(self) -> Self {
-        match self.added() {
-            Some(AddedVariant::Scoped { variant, .. }) => variant,
-            _ => self,
-        }
-    }
-
-    /// The variants of `kill` after which a node restarts without its data.
-    #[must_use]
-    pub fn wipes() -> [Self; 2] {
-        [NodeSet::One, NodeSet::Primaries].map(|set| AddedVariant::Wipe(set).into())
-    }
-
-    /// Whether it is one of [these](Self::wipes), in any scope.
-    #[must_use]
-    pub fn erases_data(self) -> bool {
-        matches!(self.unscoped().added(), Some(AddedVariant::Wipe(_)))
-    }
-
-    /// The variant whose targets and effect it has, apart from its scope and the loss of data.
-    pub(crate) fn base(self) -> Self {
-        match self.unscoped().added() {
-            Some(AddedVariant::Wipe(set)) => Self::Kill(set),
-            _ => self.unscoped(),
-        }
+        Self { scope: None, ..self }
     }
 
     /// Checks that it is possible in a cluster of these groups.
@@ -196,7 +176,7 @@ impl FaultVariant {
             if group.processes.len() < 2 {
                 return Err(format!("{name} has only one process; name only the group"));
             }
-            if !group.processes.iter().any(|it| it == process) {
+            if !group.processes.iter().any(|it| *it == *process) {
                 let known = group.processes.join(", ");
                 return Err(format!("{name} runs no process `{process}`; use one of {known}"));
             }
@@ -238,17 +218,17 @@ impl FaultVariant {
 impl FaultKind {
     /// The variants that its name alone requests, in a large cluster.
     #[must_use]
-    pub fn default_variants(self) -> Vec<FaultVariant> {
+    pub fn default_variants(self) -> Vec<FaultSpec> {
         let mut variants = self.variants(usize::MAX);
         variants.retain(|variant| !variant.must_be_asked_for());
         variants
     }
 
     /// The variant that `leader` is short for.
-    pub(super) fn of_leader(self) -> Option<FaultVariant> {
-        let is_of_leader = |variant: &FaultVariant| {
+    pub(super) fn of_leader(self) -> Option<FaultSpec> {
+        let is_of_leader = |variant: &FaultSpec| {
             variant.name() == NodeSet::Primaries.name()
-                || *variant == FaultVariant::Partition(PartitionShape::IsolatedLeader)
+                || *variant == FaultSpec::partition(PartitionShape::IsolatedLeader)
         };
         self.default_variants().into_iter().find(is_of_leader)
     }
@@ -262,13 +242,13 @@ pub struct Request {
     /// The fault types.
     pub kinds: Vec<FaultKind>,
     /// The variants, without the scope. A type with none in this set uses all of its default variants.
-    pub variants: BTreeSet<FaultVariant>,
+    pub variants: BTreeSet<FaultSpec>,
 }
 
 impl Request {
     /// Splits requested faults by scope. A type is requested whole if `variants` has none of it, or all of its default ones.
     #[must_use]
-    pub fn split(kinds: &[FaultKind], variants: &BTreeSet<FaultVariant>) -> Vec<Self> {
+    pub fn split(kinds: &[FaultKind], variants: &BTreeSet<FaultSpec>) -> Vec<Self> {
         let scopes = BTreeSet::from_iter(variants.iter().map(|it| it.scope()).chain([None]));
         let mut requests = Vec::new();
         for scope in scopes {
@@ -302,7 +282,7 @@ impl Request {
     ///
     /// # Errors
     /// If a named variant is impossible in the scope, or every variant is.
-    pub fn scoped(&self, kind: FaultKind, groups: &[NodeGroup]) -> Result<Vec<FaultVariant>, String> {
+    pub fn scoped(&self, kind: FaultKind, groups: &[NodeGroup]) -> Result<Vec<FaultSpec>, String> {
         let variants = self.possible(kind, groups)?.into_iter();
         Ok(variants
             .map(|it| self.scope.map_or(it, |scope| it.within(scope)))
@@ -310,16 +290,12 @@ impl Request {
     }
 
     /// The variants of a type that it names. If it names none, those that are possible in its scope.
-    pub(super) fn possible(
-        &self,
-        kind: FaultKind,
-        groups: &[NodeGroup],
-    ) -> Result<Vec<FaultVariant>, String> {
+    pub(super) fn possible(&self, kind: FaultKind, groups: &[NodeGroup]) -> Result<Vec<FaultSpec>, String> {
         let named = Vec::from_iter(self.variants.iter().copied().filter(|it| it.kind() == kind));
         let Some(scope) = self.scope else {
             return Ok(named);
         };
-        let check = |variant: &FaultVariant| variant.within(scope).check_scope(groups);
+        let check = |variant: &FaultSpec| variant.within(scope).check_scope(groups);
         for variant in &named {
             check(variant)
                 .map_err(|error| format!("{kind}:{}@{scope} is impossible: {error}", variant.name()))?;
@@ -351,15 +327,15 @@ mod tests {
         vec![NodeGroup::new("app", app), db, NodeGroup::new("cache", cache)]
     }
 
-    fn variant(text: &str) -> FaultVariant {
+    fn variant(text: &str) -> FaultSpec {
         let (kind, name) = text.split_once(':').unwrap();
-        FaultVariant::named(kind.parse().unwrap(), name).unwrap()
+        FaultSpec::named(kind.parse().unwrap(), name).unwrap()
     }
 
     #[test]
     fn a_scoped_variant_is_stored_by_name_and_keeps_its_properties() {
         let stored = json!({"kind": "power", "variant": "primaries@db"});
-        let power: FaultVariant = from_value(stored.clone()).unwrap();
+        let power: FaultSpec = from_value(stored.clone()).unwrap();
         assert_eq!(
             (to_value(power).unwrap(), power),
             (stored, variant("power:leader@db"))

@@ -12,13 +12,14 @@ use rand_chacha::rand_core::Rng as _;
 
 use super::generate::finish;
 use super::{
-    FaultKind, FaultVariant, HoldVariant, Intervals, Request, Schedule, ScheduleError, ScheduledFault, Scope,
+    FaultKind, FaultSpec, HoldVariant, Intervals, Request, Schedule, ScheduleError, ScheduledFault, Scope,
     UpgradeVariant,
 };
 use crate::groups::NodeGroup;
 use crate::grudge::{CutShape, PartitionShape};
 use crate::node::{Node, NodeSet};
 use crate::rng;
+use crate::schedule::Target;
 use parts::{CUT_OFF, LOSE_RESPONSES, Part};
 
 /// The random stream, distinct from those of the other generators.
@@ -49,9 +50,9 @@ const STOP_LEADER: [FaultKind; 4] = [
     FaultKind::Terminate,
 ];
 
-const ONE_WAY_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::OneWayLeader);
-const ISOLATE_LEADER: FaultVariant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
-const ISOLATE_ONE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
+const ONE_WAY_LEADER: FaultSpec = FaultSpec::partition(PartitionShape::OneWayLeader);
+const ISOLATE_LEADER: FaultSpec = FaultSpec::partition(PartitionShape::IsolatedLeader);
+const ISOLATE_ONE: FaultSpec = FaultSpec::partition(PartitionShape::One);
 
 /// What a sequence is generated for.
 #[derive(Clone, Debug, Default)]
@@ -59,7 +60,7 @@ pub struct Sequence {
     /// The fault types.
     pub kinds: Vec<FaultKind>,
     /// The variants to use, as [`Request::split`] takes them.
-    pub variants: BTreeSet<FaultVariant>,
+    pub variants: BTreeSet<FaultSpec>,
     /// The number of nodes.
     pub count: usize,
     /// The nodes that faults may name, because they run throughout.
@@ -129,14 +130,13 @@ fn degrades(kind: FaultKind) -> bool {
 }
 
 /// If a fault among `all` may select only unused links or nodes without files, a variant of its type that does not.
-fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<FaultVariant> {
-    use FaultVariant::{Cut, Hold, Power, SlowDisk, TornWrite};
-    let wider = match fault.variant.unscoped() {
-        Cut(CutShape::Random | CutShape::Flapping) => Cut(CutShape::Reset),
-        Hold(hold) if hold.is_of_one_link() => Hold(HoldVariant::One),
-        Power(_) => Power(NodeSet::All),
-        TornWrite(_) => TornWrite(NodeSet::All),
-        SlowDisk(_) => SlowDisk(NodeSet::All),
+fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<FaultSpec> {
+    let wider = match (fault.variant.kind(), fault.variant.target()) {
+        (_, Target::Cut(CutShape::Random | CutShape::Flapping)) => FaultSpec::cut(CutShape::Reset),
+        (_, Target::Hold(hold)) if hold.is_of_one_link() => FaultSpec::hold(HoldVariant::One),
+        (kind @ (FaultKind::Power | FaultKind::TornWrite | FaultKind::SlowDisk), Target::Nodes(_)) => {
+            kind.at(NodeSet::All)
+        }
         _ => return None,
     };
     let spares_a_node =
@@ -146,7 +146,7 @@ fn wider_variant(fault: &ScheduledFault, all: &[ScheduledFault]) -> Option<Fault
 
 /// A fault without its times: its variant, the node that it names, and the range of its duration.
 #[derive(Clone, Copy)]
-struct Step(FaultVariant, Option<Node>, (u64, u64));
+struct Step(FaultSpec, Option<Node>, (u64, u64));
 
 struct Builder {
     /// The part to which the next faults belong.
@@ -181,7 +181,7 @@ impl Builder {
         self.interrupt_requests();
         // A missing sync is a common bug, and a run that ends early must have tested for it.
         if self.has_all_variants(FaultKind::Power) {
-            self.episode(Step(FaultVariant::Power(NodeSet::All), None, SHORT_MS), None);
+            self.episode(Step(FaultKind::Power.at(NodeSet::All), None, SHORT_MS), None);
         }
         for kind in kinds.iter().filter(|kind| degrades(**kind)) {
             for _ in 0..self.needed(*kind) {
@@ -268,7 +268,7 @@ impl Builder {
             self.push(leader, self.now_ms);
             self.faults.last_mut().expect("it was just added").alone = false;
             let index = self.faults.len() - 1;
-            let pause = Step(FaultVariant::Pause(NodeSet::Primaries), None, TAKEOVER_MS);
+            let pause = Step(FaultKind::Pause.at(NodeSet::Primaries), None, TAKEOVER_MS);
             let resumed_ms = self.push(pause, self.now_ms + 1);
             self.faults[index].stop_ms = resumed_ms + self.between(SHORT_MS);
             self.end_episode(index);
@@ -291,7 +291,7 @@ impl Builder {
         if self.has_all_variants(FaultKind::Pause) {
             for node in turns {
                 let set = node.map_or(NodeSet::One, |_| NodeSet::Named);
-                self.episode(Step(FaultVariant::Pause(set), *node, TAKEOVER_MS), None);
+                self.episode(Step(FaultKind::Pause.at(set), *node, TAKEOVER_MS), None);
             }
         }
     }
@@ -327,7 +327,7 @@ impl Builder {
             ..
         } = &self.part.sequence;
         match kind {
-            FaultKind::Upgrade if variants.contains(&FaultVariant::Upgrade(UpgradeVariant::RoundTrip)) => {
+            FaultKind::Upgrade if variants.contains(&FaultSpec::upgrade(UpgradeVariant::RoundTrip)) => {
                 2 * count
             }
             FaultKind::Upgrade => *count,
@@ -336,7 +336,7 @@ impl Builder {
         }
     }
 
-    fn draw(&mut self, kind: FaultKind) -> FaultVariant {
+    fn draw(&mut self, kind: FaultKind) -> FaultSpec {
         let bag = self.part.bags.get_mut(&kind).expect("each type has a bag");
         bag.draw(&mut self.rng)
     }
@@ -363,7 +363,7 @@ impl Builder {
 
     /// Adds a fault, one that starts just before it is healed, and a gap.
     fn episode(&mut self, first: Step, second: Option<Step>) {
-        let (added, is_other) = (self.faults.len(), |it: &mut FaultVariant| {
+        let (added, is_other) = (self.faults.len(), |it: &mut FaultSpec| {
             it.kind() != first.0.kind()
         });
         let background = self.part.background.pop_front_if(is_other);
@@ -462,9 +462,9 @@ mod tests {
                 .filter(|it| it.variant == variant && it.awaits_takeover() == awaits_takeover);
             BTreeSet::from_iter(matching.flat_map(|it| it.nodes.clone())).len()
         };
-        assert_eq!(nodes(FaultVariant::Partition(PartitionShape::One), true), 3);
-        assert_eq!(nodes(FaultVariant::Pause(NodeSet::Named), true), 3);
-        assert_eq!(nodes(FaultVariant::Partition(PartitionShape::OneWay), false), 3);
+        assert_eq!(nodes(FaultSpec::partition(PartitionShape::One), true), 3);
+        assert_eq!(nodes(FaultKind::Pause.at(NodeSet::Named), true), 3);
+        assert_eq!(nodes(FaultSpec::partition(PartitionShape::OneWay), false), 3);
     }
 
     #[test]
@@ -490,7 +490,7 @@ mod tests {
     fn the_whole_cluster_loses_power_first() {
         let kinds = [FaultKind::Partition, FaultKind::Delay, FaultKind::Power];
         let faults = sequence(&kinds, 3, true).generate(1, 0).unwrap().events;
-        assert_eq!(faults[0].variant, FaultVariant::Power(NodeSet::All));
+        assert_eq!(faults[0].variant, FaultKind::Power.at(NodeSet::All));
     }
 
     #[test]
@@ -511,11 +511,11 @@ mod tests {
     #[test]
     fn only_the_requested_variants_occur_and_each_does() {
         let variants = [
-            FaultVariant::Kill(NodeSet::All),
-            FaultVariant::Kill(NodeSet::One),
-            FaultVariant::Partition(PartitionShape::Bridge),
-            FaultVariant::Loss(LossVariant::All10Percent),
-            FaultVariant::Loss(LossVariant::All30Percent),
+            FaultKind::Kill.at(NodeSet::All),
+            FaultKind::Kill.at(NodeSet::One),
+            FaultSpec::partition(PartitionShape::Bridge),
+            FaultSpec::new(FaultKind::Loss, Target::Loss(LossVariant::All10Percent)),
+            FaultSpec::new(FaultKind::Loss, Target::Loss(LossVariant::All30Percent)),
         ];
         let sequence = Sequence {
             variants: variants.into(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_reports::results::NemesisEvent;
 
 use crate::config::profile::Profile;
@@ -67,7 +67,7 @@ fn find(
             kind, variant, nodes, ..
         } = event
             && (erases_members && kind == FaultKind::Membership.name()
-                || FaultVariant::named(FaultKind::Kill, variant).is_some_and(FaultVariant::erases_data))
+                || FaultSpec::named(FaultKind::Kill, variant).is_some_and(FaultSpec::erases_data))
         {
             erased.extend(nodes);
         }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use splitbrain_checker::call::{Call, Datum};
 
-use splitbrain_nemesis::schedule::FaultVariant;
+use splitbrain_nemesis::schedule::FaultSpec;
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::NemesisEvent;
@@ -45,7 +45,7 @@ impl Tolerance {
             .schedule
             .events
             .iter()
-            .any(|it| it.variant == FaultVariant::leader_stalls())
+            .any(|it| it.variant == FaultSpec::LEADER_STALLS)
         {
             return Some(Self::unlimited());
         }

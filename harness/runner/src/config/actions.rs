@@ -1,10 +1,11 @@
 //! The actions in a schedule: each must be one of the system's.
 
-use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultVariant, Schedule};
+use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultSpec, Schedule};
 use splitbrain_systems::System;
 
 use crate::failure::{Failure, Result, contradiction};
 use crate::names;
+use splitbrain_nemesis::schedule::Target;
 
 /// Rejects a value of `--nemesis` that names an action without its type.
 ///
@@ -32,7 +33,7 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Resu
     let actions = system.properties().actions;
     let mut turn = None;
     for fault in &mut schedule.events {
-        let FaultVariant::Action(name) = &mut fault.variant else {
+        let Target::Action(name) = fault.variant.target() else {
             continue;
         };
         if actions.is_empty() {
@@ -41,14 +42,17 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Resu
                 FaultKind::Action,
                 system.name()
             )));
-        } else if *name == ANY_ACTION {
+        } else if *name == *ANY_ACTION {
             let turn = turn.get_or_insert(fault.seed % actions.len() as u64);
-            *name = actions[*turn as usize % actions.len()].name;
+            fault.variant = FaultSpec::action(actions[*turn as usize % actions.len()].name);
             *turn += 1;
         } else {
-            names::find(&format!("action of {}", system.name()), name, actions, |action| {
-                action.name
-            })?;
+            names::find(
+                &format!("action of {}", system.name()),
+                &name,
+                actions,
+                |action| action.name,
+            )?;
         }
     }
     // Only the first repetition is recorded, so all must have the same actions.

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{ReadModeInfo, System};
 
 use super::test_file::Test;
 use crate::failure::Result;
 use crate::failure::contradiction;
 use crate::output;
+use splitbrain_nemesis::schedule::Target;
 
 /// Refuses the fault where no node of the system can be told to lie.
 pub(super) fn nodes_can_lie(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
@@ -75,11 +76,11 @@ pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
     let voters = test.layout().voters;
     let (mut drawn, mut named) = (0, BTreeSet::<Node>::new());
     for event in &test.schedule.events {
-        match event.variant {
-            FaultVariant::Traitor(variant) if event.nodes.is_empty() => {
+        match event.variant.target() {
+            Target::Traitor(variant) if event.nodes.is_empty() => {
                 drawn = drawn.max(variant.liars(voters));
             }
-            FaultVariant::Traitor(_) => named.extend(&event.nodes),
+            Target::Traitor(_) => named.extend(&event.nodes),
             _ => {}
         }
     }

@@ -7,7 +7,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::SettingError;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Scope};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Scope};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
     Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec,
@@ -414,7 +414,7 @@ pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static W
 }
 
 /// The variants that a name with a scope selects; `None` if it has no scope. The file pattern of a variant may contain `@`.
-fn scoped_faults(text: &str) -> Result<Option<Vec<FaultVariant>>> {
+fn scoped_faults(text: &str) -> Result<Option<Vec<FaultSpec>>> {
     let Some((name, scope)) = text
         .split_once('@')
         .filter(|(name, _)| name.matches(':').count() < 2)
@@ -441,7 +441,7 @@ pub struct ChosenFaults {
     /// The kinds, each once, in the order of the list of all.
     pub kinds: Vec<FaultKind>,
     /// The variants that are meant, of those kinds that are not meant whole.
-    pub variants: BTreeSet<FaultVariant>,
+    pub variants: BTreeSet<FaultSpec>,
 }
 
 /// The faults of these names: a kind, as `partition`, or one variant of it, as `partition:halves`. Either may end with a scope, as in
@@ -475,24 +475,25 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
         };
         if kind == FaultKind::Action {
             // The name is checked against the system.
-            variants.extend(FaultVariant::named(kind, variant));
+            variants.extend(FaultSpec::named(kind, variant));
             continue;
         }
-        if let Some(variant) = FaultVariant::named(kind, variant).filter(|it| it.corrupts_minority()) {
+        if let Some(variant) = FaultSpec::named(kind, variant).filter(|it| it.corrupts_minority()) {
             variants.insert(variant);
             continue;
         }
-        if FaultVariant::named(kind, variant) == Some(FaultVariant::leader_stalls()) {
+        if FaultSpec::named(kind, variant) == Some(FaultSpec::LEADER_STALLS) {
             return Err(Failure::Usage(format!(
                 "--nemesis cannot select {text}, which exceeds every bound on clock drift; put it in a --schedule file, or \
                  run `splitbrain compare --scenario stalled-clock`"
             )));
         }
         let mut known = kind.variants(usize::MAX);
-        known.extend(FaultVariant::wipes().into_iter().filter(|it| it.kind() == kind));
+        known.extend(FaultSpec::WIPES.into_iter().filter(|it| it.kind() == kind));
         let what = format!("variant of the fault {kind}");
-        let name = FaultVariant::named(kind, variant).map_or(variant, |it| it.name());
-        variants.insert(*names::find(&what, name, &known, |variant| variant.name())?);
+        let name = FaultSpec::named(kind, variant).map_or_else(|| variant.to_owned(), FaultSpec::name);
+        let known = Vec::from_iter(known.into_iter().map(|it| (it.name(), it)));
+        variants.insert(names::find(&what, &name, &known, |(name, _)| name)?.1);
     }
     if let Some(variant) = variants
         .iter()
@@ -503,7 +504,7 @@ pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
             variant.name()
         )));
     }
-    let is_additional = |variant: &FaultVariant| variant.scope().is_some() || variant.erases_data();
+    let is_additional = |variant: &FaultSpec| variant.scope().is_some() || variant.erases_data();
     variants.retain(|variant| !whole.contains(&variant.kind()) || is_additional(variant));
     for kind in &whole {
         if variants.iter().any(|variant| variant.kind() == *kind) {

@@ -5,9 +5,10 @@ use std::fmt;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{Schedule, ScheduledFault};
 
 use crate::units::Span;
+use splitbrain_nemesis::schedule::FaultKind;
 
 /// The load of a control run. Its faults end in time for it.
 pub const TIME_LIMIT: Span = Span::seconds(8);
@@ -25,10 +26,10 @@ pub enum Control {
 impl Control {
     /// The faults that it uses. For a rollback, the data is copied during the pause, and restored while the nodes are down.
     pub(super) fn schedule(self) -> Schedule {
-        let pause = ScheduledFault::new(FaultVariant::Pause(NodeSet::All), 2_000, 2_100, 0);
+        let pause = ScheduledFault::new(FaultKind::Pause.at(NodeSet::All), 2_000, 2_100, 0);
         let kill = |id, start_ms| ScheduledFault {
             id,
-            ..ScheduledFault::new(FaultVariant::Kill(NodeSet::All), start_ms, start_ms + 100, 0)
+            ..ScheduledFault::new(FaultKind::Kill.at(NodeSet::All), start_ms, start_ms + 100, 0)
         };
         Schedule {
             events: match self {

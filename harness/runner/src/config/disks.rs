@@ -1,7 +1,7 @@
 //! Disk faults, which need a FUSE file system for each node.
 
 use splitbrain_nemesis::host_feature::HostFeature;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::System;
 
 use super::test_file::Test;
@@ -13,7 +13,7 @@ impl Test {
     pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [HostFeature] {
         let scheduled = self.schedule.events.iter().map(|fault| fault.variant);
         let variants = self.fault_variants.iter().copied().chain(scheduled);
-        let needs = variants.filter(|it| it.kind() == kind).map(FaultVariant::needs);
+        let needs = variants.filter(|it| it.kind() == kind).map(FaultSpec::needs);
         needs.max_by_key(|needs| needs.len()).unwrap_or(kind.needs())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::host_feature::HostFeature;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Intervals, Mixture, Schedule, UpgradeVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Mixture, Schedule, UpgradeVariant};
 use splitbrain_systems::System;
 
 use super::actions::name_actions;
@@ -200,7 +200,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
             .collect(),
     };
     // A sole node has links to its clients.
-    let has_links = |it: &FaultVariant| it.scope().is_some() && it.kind().strikes_the_network();
+    let has_links = |it: &FaultSpec| it.scope().is_some() && it.kind().strikes_the_network();
     let nodes = targets(test.system()?, test).max(1 + usize::from(test.fault_variants.iter().any(has_links)));
     let seed = mix_seed(test.seed, "nemesis");
     let within = |limit_ms: u64| {
@@ -216,7 +216,7 @@ pub fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Res
     };
     let mut schedule = within(limit_ms)?;
     // A round trip upgrades and downgrades each node.
-    let round_trip = FaultVariant::Upgrade(UpgradeVariant::RoundTrip);
+    let round_trip = FaultSpec::upgrade(UpgradeVariant::RoundTrip);
     let upgrades = if test.fault_variants.contains(&round_trip) {
         2 * nodes
     } else {

@@ -6,7 +6,7 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_drivers::{Configured, Driver};
 use splitbrain_nemesis::groups::NodeGroup;
 use splitbrain_nemesis::node::{Node, NodeSet};
-use splitbrain_nemesis::schedule::{FaultVariant, Request, Schedule, ScheduledFault, Scope};
+use splitbrain_nemesis::schedule::{FaultSpec, Request, Schedule, ScheduledFault, Scope};
 use splitbrain_reports::results::{GroupRecord, NemesisEvent};
 use splitbrain_systems::{GroupPlan, Site, SystemSpec};
 
@@ -15,6 +15,8 @@ use super::test_file::Test;
 use super::time_scale::TimeScale;
 use crate::failure::{Failure, Result};
 use crate::names;
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Name;
 
 /// The name of the only group of a system without a file.
 const ONLY_GROUP: &str = "app";
@@ -222,7 +224,7 @@ fn invalid_group(spec: &SystemSpec, name: &str, error: &dyn std::fmt::Display) -
 ///
 /// # Errors
 /// [`Failure::Usage`] if one is impossible in its scope.
-pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultVariant>> {
+pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultSpec>> {
     let (groups, mut variants) = (test.fault_groups()?, Vec::new());
     for request in Request::split(&test.nemesis, &test.fault_variants) {
         if request.scope.is_some() && test.is_external() {
@@ -271,7 +273,11 @@ pub(super) fn check_schedule(test: &Test, schedule: &Schedule) -> Result<()> {
             ));
         }
         let is_in_scope = |node: &&Node| {
-            let has_node = |name| groups.iter().any(|it| it.name == name && it.nodes.contains(node));
+            let has_node = |name: Name| {
+                groups
+                    .iter()
+                    .any(|it| *it.name == *name && it.nodes.contains(node))
+            };
             match variant.scope() {
                 Some(Scope::Group(name) | Scope::Process(name, _) | Scope::Clients(Some(name))) => {
                     has_node(name)
@@ -337,7 +343,7 @@ pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()
     for index in early_wipes(schedule) {
         let (variant, kill) = (
             &mut schedule.events[index].variant,
-            FaultVariant::Kill(NodeSet::One),
+            FaultKind::Kill.at(NodeSet::One),
         );
         *variant = variant.scope().map_or(kill, |scope| kill.within(scope));
     }

@@ -27,9 +27,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{
-    FaultKind, FaultVariant, Moment, Naming, Schedule, ScheduledFault, Trigger,
-};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Moment, Naming, Schedule, ScheduledFault, Trigger};
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::input_file;
 
@@ -259,9 +257,9 @@ impl Entry {
         first_node: u16,
     ) -> std::result::Result<ScheduledFault, String> {
         let what = format!("variant of {}", self.kind);
-        let known = FaultVariant::all(self.kind);
-        let find = || names::find(&what, &self.variant, &known, |variant| variant.name()).copied();
-        let variant = FaultVariant::named(self.kind, &self.variant).map_or_else(find, Ok);
+        let known = Vec::from_iter(FaultSpec::all(self.kind).into_iter().map(|it| (it.name(), it)));
+        let find = || names::find(&what, &self.variant, &known, |(name, _)| name).map(|(_, fault)| *fault);
+        let variant = FaultSpec::named(self.kind, &self.variant).map_or_else(find, Ok);
         let variant = variant.map_err(|failure| format!("in fault {id}: {failure}"))?;
         let seed = match self.seed {
             Some(seed) => seed

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule};
 use splitbrain_reports::migrate;
 use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemSpec, catalog_spec};
 
@@ -137,7 +137,7 @@ pub struct Test {
     pub nemesis: Vec<FaultKind>,
     /// The variants that are drawn, of those kinds that not all were asked for of.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub fault_variants: BTreeSet<FaultVariant>,
+    pub fault_variants: BTreeSet<FaultSpec>,
     /// How long each fault lasts, where it was said.
     #[serde(default)]
     pub fault_time: Option<SpanRange>,

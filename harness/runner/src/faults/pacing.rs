@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Hold, Step};
 use splitbrain_nemesis::grudge::PartitionShape;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::System;
 
 use super::failovers::Succession;
@@ -200,7 +200,7 @@ impl Pacer {
         let longest = self.takeover.max(self.scale.failover_time);
         self.scale.failover == Failover::Expected
             && self.timeouts < ATTEMPTS
-            && held.event.variant == FaultVariant::Partition(PartitionShape::OneWayLeader)
+            && held.event.variant == FaultSpec::partition(PartitionShape::OneWayLeader)
             && cluster.succession(held) == Succession::Pending
             && age < longest.map_or(FIRST_WAIT, |time| LONG_FAULT.max(3 * time))
     }

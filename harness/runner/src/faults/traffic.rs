@@ -85,7 +85,8 @@ impl TrafficWait {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultVariant, LossVariant, ScheduledFault};
+    use splitbrain_nemesis::schedule::Target;
+    use splitbrain_nemesis::schedule::{FaultSpec, LossVariant, ScheduledFault};
 
     use super::*;
     use crate::config::configure;
@@ -99,7 +100,12 @@ mod tests {
         let hold = |(id, packet_s): (u32, &u64)| {
             let fault = ScheduledFault {
                 id,
-                ..ScheduledFault::new(FaultVariant::Loss(LossVariant::All10Percent), 0, 1, 0)
+                ..ScheduledFault::new(
+                    FaultSpec::new(FaultKind::Loss, Target::Loss(LossVariant::All10Percent)),
+                    0,
+                    1,
+                    0,
+                )
             };
             let held = Held {
                 event: &fault,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use splitbrain_nemesis::schedule::FaultVariant;
+use splitbrain_nemesis::schedule::FaultSpec;
 use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, FaultRecord, RunResults, RunVerdict};
 
@@ -230,8 +230,8 @@ fn faults(faults: &[FaultRecord], scheduled: usize) -> String {
     }
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for fault in faults {
-        let variant = (fault.kind.parse().ok()).and_then(|kind| FaultVariant::named(kind, &fault.variant));
-        let is_wipe = variant.is_some_and(FaultVariant::erases_data);
+        let variant = (fault.kind.parse().ok()).and_then(|kind| FaultSpec::named(kind, &fault.variant));
+        let is_wipe = variant.is_some_and(FaultSpec::erases_data);
         *counts
             .entry(if is_wipe { "kill:wipe" } else { &fault.kind })
             .or_default() += 1;

@@ -238,7 +238,8 @@ impl Cuts {
 mod tests {
     use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
     use splitbrain_nemesis::node::NodeSet;
-    use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+    use splitbrain_nemesis::schedule::FaultKind;
+    use splitbrain_nemesis::schedule::{FaultSpec, ScheduledFault};
 
     use super::*;
 
@@ -247,7 +248,7 @@ mod tests {
         stop_ns: 300,
     };
 
-    fn scheduled(id: u32, variant: FaultVariant) -> ScheduledFault {
+    fn scheduled(id: u32, variant: FaultSpec) -> ScheduledFault {
         ScheduledFault {
             id,
             variant,
@@ -283,8 +284,8 @@ mod tests {
     ) -> Vec<Side> {
         let schedule = Schedule {
             events: vec![
-                scheduled(0, FaultVariant::Partition(shape)),
-                scheduled(1, FaultVariant::Kill(NodeSet::One)),
+                scheduled(0, FaultSpec::partition(shape)),
+                scheduled(1, FaultKind::Kill.at(NodeSet::One)),
             ],
             ..Schedule::default()
         };
@@ -336,7 +337,7 @@ mod tests {
     #[test]
     fn a_cut_counts_until_its_healing_begins() {
         let schedule = Schedule {
-            events: vec![scheduled(0, FaultVariant::Partition(PartitionShape::One))],
+            events: vec![scheduled(0, FaultSpec::partition(PartitionShape::One))],
             ..Schedule::default()
         };
         let cut = FaultRecord {
@@ -357,8 +358,8 @@ mod tests {
         for shape in [CutShape::Clients, CutShape::Flapping] {
             let schedule = Schedule {
                 events: vec![
-                    scheduled(0, FaultVariant::Partition(PartitionShape::One)),
-                    scheduled(1, FaultVariant::Cut(shape)),
+                    scheduled(0, FaultSpec::partition(PartitionShape::One)),
+                    scheduled(1, FaultSpec::cut(shape)),
                 ],
                 ..Schedule::default()
             };
@@ -378,7 +379,7 @@ mod tests {
             let schedule = Schedule {
                 events: vec![ScheduledFault {
                     nodes: vec![Node(2)],
-                    ..scheduled(0, FaultVariant::Cut(shape))
+                    ..scheduled(0, FaultSpec::cut(shape))
                 }],
                 ..Schedule::default()
             };

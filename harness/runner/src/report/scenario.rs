@@ -1,6 +1,6 @@
 //! The faults of a run, in one sentence.
 
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Scope};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule, Scope};
 use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{FaultRecord, RunResults};
 
@@ -74,12 +74,9 @@ fn clauses<'a>(results: &RunResults, faults: impl IntoIterator<Item = &'a FaultR
 
 /// What a fault did, as a clause with the names of the groups.
 pub(super) fn what(results: &RunResults, fault: &FaultRecord) -> String {
-    let parsed = (fault.kind.parse().ok()).and_then(|kind| FaultVariant::named(kind, &fault.variant));
-    let (scope, variant) = (
-        parsed.and_then(FaultVariant::scope),
-        parsed.map(FaultVariant::unscoped),
-    );
-    let name = variant.map_or(&*fault.variant, |it| it.name());
+    let parsed = (fault.kind.parse().ok()).and_then(|kind| FaultSpec::named(kind, &fault.variant));
+    let (scope, variant) = (parsed.and_then(FaultSpec::scope), parsed.map(FaultSpec::unscoped));
+    let name = &variant.map_or_else(|| fault.variant.clone(), FaultSpec::name);
     let group = fault.nodes.first().and_then(|node| results.group_of(node));
     let is_singular = fault.nodes.len() == 1 || group.is_some_and(|it| it.nodes == fault.nodes);
     let (nodes, was) = (
@@ -87,10 +84,10 @@ pub(super) fn what(results: &RunResults, fault: &FaultRecord) -> String {
         if is_singular { "was" } else { "were" },
     );
     let peers = match scope {
-        Some(Scope::Links(first, second)) if group.is_some_and(|it| it.name == second) => {
-            Some(first.to_owned())
+        Some(Scope::Links(first, second)) if group.is_some_and(|it| *it.name == *second) => {
+            Some(first.to_string())
         }
-        Some(Scope::Links(_, second)) => Some(second.to_owned()),
+        Some(Scope::Links(_, second)) => Some(second.to_string()),
         Some(Scope::Clients(_)) => Some("the clients".to_owned()),
         Some(Scope::Group(own)) if group.is_some_and(|it| it.nodes != fault.nodes) => {
             Some(format!("the rest of {own}"))
@@ -102,7 +99,7 @@ pub(super) fn what(results: &RunResults, fault: &FaultRecord) -> String {
         _ => format!("{nodes} {was} {how}"),
     };
     match (fault.kind.parse(), &fault.nodes[..], peers) {
-        (Ok(FaultKind::Kill), [_], _) if variant.is_some_and(FaultVariant::erases_data) => {
+        (Ok(FaultKind::Kill), [_], _) if variant.is_some_and(FaultSpec::erases_data) => {
             format!("{nodes} was killed and lost its data")
         }
         (Ok(FaultKind::Kill), [_, ..], _) => stopped("killed"),
@@ -136,13 +133,13 @@ pub(super) fn what(results: &RunResults, fault: &FaultRecord) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultVariant, HoldVariant, ScheduledFault};
+    use splitbrain_nemesis::schedule::{FaultSpec, HoldVariant, ScheduledFault};
 
     use super::*;
 
     #[test]
     fn an_unfinished_repetition_is_not_described() {
-        let hold = |at| ScheduledFault::new(FaultVariant::Hold(HoldVariant::One), at, at + 1, 0);
+        let hold = |at| ScheduledFault::new(FaultSpec::hold(HoldVariant::One), at, at + 1, 0);
         let once = Schedule {
             events: vec![hold(1), hold(2)],
             ..Schedule::default()

@@ -96,7 +96,8 @@ pub(crate) fn is_majority(voters: &BTreeSet<Node>, agrees: impl Fn(Node) -> bool
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{FaultVariant, MembershipVariant, ScheduledFault};
+    use splitbrain_nemesis::schedule::Target;
+    use splitbrain_nemesis::schedule::{FaultSpec, MembershipVariant, ScheduledFault};
 
     use super::*;
 
@@ -104,7 +105,10 @@ mod tests {
         let schedule = Schedule {
             events: vec![ScheduledFault {
                 id: 0,
-                variant: FaultVariant::Membership(MembershipVariant::Replace),
+                variant: FaultSpec::new(
+                    FaultKind::Membership,
+                    Target::Membership(MembershipVariant::Replace),
+                ),
                 start_ms: 0,
                 stop_ms: 1,
                 when: None,

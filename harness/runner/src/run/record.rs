@@ -174,7 +174,7 @@ fn tear_down(test: &Test, cluster: &Cluster, logs: Capture, journal: &Journal) {
     let corrupted_file = |(node, file): (Node, splitbrain_nemesis::data::CorruptedFile)| CorruptedFile {
         node,
         path: file.path.display().to_string(),
-        variant: file.variant.to_owned(),
+        variant: file.variant.to_owned().to_string(),
         was_read: file.was_read,
     };
     journal.record(Event::Teardown(Teardown {

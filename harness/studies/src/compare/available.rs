@@ -250,7 +250,7 @@ fn ended_ns(op: &Op) -> u64 {
 mod tests {
     use splitbrain_checker::history::{Key, ProcessId, Value};
     use splitbrain_nemesis::grudge::PartitionShape;
-    use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
+    use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
     use splitbrain_reports::results::FaultRecord;
 
     use super::*;
@@ -262,7 +262,7 @@ mod tests {
         let schedule = Schedule {
             events: vec![ScheduledFault {
                 id: 0,
-                variant: FaultVariant::Partition(PartitionShape::IsolatedLeader),
+                variant: FaultSpec::partition(PartitionShape::IsolatedLeader),
                 start_ms: 0,
                 stop_ms: 1,
                 when: None,

@@ -3,7 +3,7 @@
 use std::fs;
 
 use splitbrain_nemesis::grudge::PartitionShape;
-use splitbrain_nemesis::schedule::{FaultVariant, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultSpec, ScheduledFault};
 use splitbrain_reports::results::RunVerdict;
 
 use super::child_run::ChildRun;
@@ -68,7 +68,7 @@ pub(super) fn measure_for_scenarios(
 ) -> Result<()> {
     for subject in subjects {
         if lacks_failover_time(plan, subject)? && executor.interrupted().is_none() {
-            let variant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
+            let variant = FaultSpec::partition(PartitionShape::IsolatedLeader);
             let time = measure(subject.entrant, subject.base, variant, executor, directory, kept)?;
             subject.failover = time.map(|time| time.0);
         }
@@ -91,7 +91,7 @@ fn lacks_failover_time(plan: &Plan, subject: &Subject<'_>) -> Result<bool> {
 fn measure(
     entrant: &Entrant,
     run: &PlannedRun,
-    variant: FaultVariant,
+    variant: FaultSpec,
     executor: &mut Batches,
     directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
@@ -112,7 +112,7 @@ fn measure(
 
 fn measure_once(
     run: &PlannedRun,
-    variant: FaultVariant,
+    variant: FaultSpec,
     attempt: u64,
     executor: &mut Batches,
     directory: &ComparisonDirectory,

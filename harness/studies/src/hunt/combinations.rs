@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Naming};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Naming};
 
 use super::field::Field;
 use crate::workload::Random;
@@ -40,7 +40,7 @@ pub(super) enum State {
     /// A leader regains the quorum that it has lost, with writes that no other node has.
     QuorumLoss,
     /// A membership change, an administrative action or an upgrade.
-    Change(FaultVariant),
+    Change(FaultSpec),
 }
 
 impl State {
@@ -82,7 +82,7 @@ impl State {
         let actions = properties
             .actions
             .iter()
-            .map(|action| FaultVariant::Action(action.name));
+            .map(|action| FaultSpec::action(action.name));
         let changes = changes.chain(actions).map(|it| {
             (
                 Self::Change(it),
@@ -107,7 +107,9 @@ impl State {
     /// How many states share its weight. All actions together count as one state, and so do all membership changes.
     fn siblings(self, field: &Field) -> u64 {
         let count = match self {
-            Self::Change(FaultVariant::Action(_)) => field.system.properties().actions.len(),
+            Self::Change(fault) if fault.kind() == FaultKind::Action => {
+                field.system.properties().actions.len()
+            }
             Self::Change(change) => change.kind().variants(field.sizes[0].into()).len(),
             _ => 1,
         };
@@ -179,8 +181,8 @@ impl Combination {
     }
 
     /// The variants of its fault that can affect its participant.
-    pub(super) fn variants(self, field: &Field, nodes: u16) -> Vec<FaultVariant> {
-        let fits = |it: &FaultVariant| match self.participant {
+    pub(super) fn variants(self, field: &Field, nodes: u16) -> Vec<FaultSpec> {
+        let fits = |it: &FaultSpec| match self.participant {
             Participant::Node | Participant::Peer => it.targets_one(),
             Participant::Cluster => {
                 !it.targets_one()

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule};
 
 /// The requested variants that corrupt a minority.
 #[derive(Default)]
-pub(super) struct Corruptions(Vec<FaultVariant>);
+pub(super) struct Corruptions(Vec<FaultSpec>);
 
 impl Corruptions {
-    pub(super) fn new(requested: &BTreeSet<FaultVariant>) -> Self {
+    pub(super) fn new(requested: &BTreeSet<FaultSpec>) -> Self {
         Self(
             requested
                 .iter()
@@ -19,7 +19,7 @@ impl Corruptions {
         )
     }
 
-    pub(super) fn contains(&self, variant: FaultVariant) -> bool {
+    pub(super) fn contains(&self, variant: FaultSpec) -> bool {
         self.0.contains(&variant)
     }
 
@@ -30,8 +30,7 @@ impl Corruptions {
 
     /// Replaces the variants that the strategies chose. The run selects the nodes, so that they stay a minority.
     pub(super) fn apply(&self, schedule: &mut Schedule) {
-        let is_replaced =
-            |variant: FaultVariant| !self.0.is_empty() && variant.kind() == FaultKind::CorruptFile;
+        let is_replaced = |variant: FaultSpec| !self.0.is_empty() && variant.kind() == FaultKind::CorruptFile;
         for fault in schedule
             .events
             .iter_mut()

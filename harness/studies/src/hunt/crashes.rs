@@ -4,7 +4,7 @@
 //! and bursts of short faults seldom let it get that far.
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule, ScheduledFault};
 
 use super::field::Field;
 use crate::workload::Random;
@@ -15,20 +15,20 @@ const BACK_MIN_MS: u64 = 600;
 /// The types of crash that a hunt may inject, those that lose the most data first.
 ///
 /// While one node is down, the others keep writing. If it was the leader, each node in turn must lead with what it has recovered.
-pub(super) fn variants(field: &Field) -> Vec<FaultVariant> {
+pub(super) fn variants(field: &Field) -> Vec<FaultSpec> {
     // Crash points stop all nodes under load, but they need power failures.
     let severe = match field.has_kind(FaultKind::Power) {
-        true => FaultVariant::Power(NodeSet::Primaries),
-        false => FaultVariant::Kill(NodeSet::All),
+        true => FaultKind::Power.at(NodeSet::Primaries),
+        false => FaultKind::Kill.at(NodeSet::All),
     };
-    let mut variants = vec![severe, FaultVariant::Kill(NodeSet::One)];
+    let mut variants = vec![severe, FaultKind::Kill.at(NodeSet::One)];
     variants.retain(|variant| field.has_kind(variant.kind()));
     variants
 }
 
 /// Crashes of one type for `load_ms`, in a cluster that takes `start_ms` to start.
 pub(super) fn draw(
-    variant: FaultVariant,
+    variant: FaultSpec,
     nodes: usize,
     start_ms: u64,
     load_ms: u64,
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn crashes_come_at_the_pace_at_which_nodes_start() {
         let all = ["raft", "galera"].map(|system| variants(&Field::unrestricted(system)));
-        assert_eq!(all[1][0], FaultVariant::Kill(NodeSet::All));
+        assert_eq!(all[1][0], FaultKind::Kill.at(NodeSet::All));
         for variant in all.concat() {
             for nodes in [1, 3, 5] {
                 let [quick, slow] = [200, 3_000]

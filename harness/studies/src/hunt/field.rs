@@ -4,7 +4,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Trigger};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Trigger};
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_systems::{MembershipChanges, System};
 
@@ -158,7 +158,7 @@ impl Field {
     }
 
     /// Whether the system must tolerate this variant, and has it.
-    pub(super) fn has_variant(&self, variant: FaultVariant) -> bool {
+    pub(super) fn has_variant(&self, variant: FaultSpec) -> bool {
         variant.kind() == FaultKind::Action
             || !variant.must_be_asked_for()
             || self.corruptions.contains(variant)

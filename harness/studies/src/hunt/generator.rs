@@ -1,7 +1,7 @@
 //! Generating the runs of a hunt, by any strategy.
 
 use splitbrain_nemesis::schedule::{
-    Bursts, FaultKind, FaultVariant, Intervals, Schedule, ScheduledFault, UpgradeVariant,
+    Bursts, FaultKind, FaultSpec, Intervals, Schedule, ScheduledFault, UpgradeVariant,
 };
 
 use super::combinations::{Combination, Counts, State};
@@ -338,7 +338,7 @@ impl Generator {
 
 /// Extends a run by one upgrade for each of its `nodes`. Each upgrade selects the next node with the old version.
 fn append_rolling_upgrade(trial: &mut Trial, nodes: u16, times: Times) {
-    let variant = FaultVariant::Upgrade(UpgradeVariant::Forward);
+    let variant = FaultSpec::upgrade(UpgradeVariant::Forward);
     for number in 0..nodes {
         let start_ms = trial.load_ms;
         let id = trial.schedule.events.len() as u32;

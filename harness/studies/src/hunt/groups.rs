@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::{GroupRecord, RunResults};
 
 use super::field::Field;
@@ -39,12 +39,12 @@ pub(super) struct Groups {
 }
 
 /// Whether only these runs can inject a variant, because the other strategies choose their own.
-pub(super) fn is_exclusive(variant: &FaultVariant) -> bool {
+pub(super) fn is_exclusive(variant: &FaultSpec) -> bool {
     variant.scope().is_some() || variant.erases_data()
 }
 
 /// What a variant tests, in the syntax of `--nemesis`.
-fn request(variant: FaultVariant) -> String {
+fn request(variant: FaultSpec) -> String {
     let wipe = if variant.erases_data() { ":wipe" } else { "" };
     let scope = variant
         .scope()
@@ -54,11 +54,7 @@ fn request(variant: FaultVariant) -> String {
 
 impl Groups {
     /// `None` for a cluster of one group without requested scopes. Fails if one of the `variants` is impossible.
-    pub(super) fn new(
-        mut test: Test,
-        field: &Field,
-        variants: BTreeSet<FaultVariant>,
-    ) -> Result<Option<Self>> {
+    pub(super) fn new(mut test: Test, field: &Field, variants: BTreeSet<FaultSpec>) -> Result<Option<Self>> {
         let is_requested = variants.iter().any(is_exclusive);
         let kinds = field.kinds.iter().map(|(kind, _)| *kind);
         test.nemesis = kinds
@@ -89,10 +85,9 @@ impl Groups {
             self.observed.clone_from(&results.groups);
         }
         for fault in results.faults.iter().filter(|it| is_complete && it.took_effect()) {
-            let variant =
-                (fault.kind.parse().ok()).and_then(|kind| FaultVariant::named(kind, &fault.variant));
+            let variant = (fault.kind.parse().ok()).and_then(|kind| FaultSpec::named(kind, &fault.variant));
             self.tested.extend(variant.map(request));
-            match variant.and_then(FaultVariant::scope) {
+            match variant.and_then(FaultSpec::scope) {
                 Some(scope) => self.tested.extend([scope.to_string()]),
                 None => {
                     let groups = fault.nodes.iter().filter_map(|node| results.group_of(node));

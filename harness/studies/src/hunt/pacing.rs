@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::FaultVariant;
+use splitbrain_nemesis::schedule::FaultSpec;
 use splitbrain_reports::results::RunResults;
 
 use super::field::Field;
@@ -16,14 +16,15 @@ use crate::calibrate;
 use crate::time_scale::{self, FAILOVER_WAIT, Failover, TimeScale, stretch_for, stretched_ms};
 use crate::units::Span;
 use crate::workload::Random;
+use splitbrain_nemesis::schedule::FaultKind;
 
 /// The faults by which a failover can be measured, the most useful first.
-const PROBES: [FaultVariant; 5] = [
-    FaultVariant::Partition(PartitionShape::IsolatedLeader),
-    FaultVariant::Pause(NodeSet::Primaries),
-    FaultVariant::Kill(NodeSet::Primaries),
-    FaultVariant::Power(NodeSet::Primaries),
-    FaultVariant::Terminate(NodeSet::Primaries),
+const PROBES: [FaultSpec; 5] = [
+    FaultSpec::partition(PartitionShape::IsolatedLeader),
+    FaultKind::Pause.at(NodeSet::Primaries),
+    FaultKind::Kill.at(NodeSet::Primaries),
+    FaultKind::Power.at(NodeSet::Primaries),
+    FaultKind::Terminate.at(NodeSet::Primaries),
 ];
 /// One of so many runs keeps its short faults, because quick restarts and brief partitions find bugs in slow systems too.
 const UNSTRETCHED_EVERY: u64 = 3;
@@ -76,7 +77,7 @@ impl Times {
 pub(super) struct Pacing {
     scale: TimeScale,
     /// The fault of the run that measures it, if that is needed and possible.
-    probe: Option<FaultVariant>,
+    probe: Option<FaultSpec>,
     /// The seed of that run while it is in progress, and how many such runs were started.
     probing: Option<u64>,
     probes: u64,
@@ -278,7 +279,7 @@ mod tests {
         let kill = |id: u32| ScheduledFault {
             id,
             at: Some(Box::new(Trigger::new(EventKind::Ack, "healthy"))),
-            ..ScheduledFault::new(FaultVariant::Kill(NodeSet::One), u64::from(id) * 100, 1_000, 0)
+            ..ScheduledFault::new(FaultKind::Kill.at(NodeSet::One), u64::from(id) * 100, 1_000, 0)
         };
         let mut trial = Trial::default();
         trial.schedule.events = [0, 1, 2].map(kill).into();

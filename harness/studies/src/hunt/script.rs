@@ -2,7 +2,7 @@
 
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{
-    EventKind, FaultKind, FaultVariant, Naming, Schedule, ScheduledFault, Trigger,
+    EventKind, FaultKind, FaultSpec, Naming, Schedule, ScheduledFault, Trigger,
 };
 
 use super::pacing::Times;
@@ -62,7 +62,7 @@ impl Script {
     }
 
     /// Whether such a fault may overlap with those that are active.
-    pub(super) fn admits(&self, variant: FaultVariant) -> bool {
+    pub(super) fn admits(&self, variant: FaultSpec) -> bool {
         let conflicts =
             |fault: &ScheduledFault| fault.stop_ms == ACTIVE && fault.variant.kind() == variant.kind();
         variant.kind().may_overlap(true) || !self.faults.iter().any(conflicts)
@@ -98,7 +98,7 @@ impl Script {
     }
 
     /// Waits for an event, and injects a fault.
-    pub(super) fn inject(&mut self, variant: FaultVariant, at: Trigger, seed: u64) -> Handle {
+    pub(super) fn inject(&mut self, variant: FaultSpec, at: Trigger, seed: u64) -> Handle {
         let mut at = self.adapted(at);
         at.target
             .take_if(|_| !variant.targets_one() && variant.takes_names() != Naming::Must);

@@ -112,7 +112,7 @@ fn first_episode(faults: &[ScheduledFault]) -> usize {
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::NodeSet;
-    use splitbrain_nemesis::schedule::FaultVariant;
+    use splitbrain_nemesis::schedule::FaultKind;
 
     use super::*;
     use crate::hunt::pacing::Times;
@@ -124,7 +124,7 @@ mod tests {
             let kill = |second: u64| ScheduledFault {
                 at: Some(Box::new(Trigger::new(event, "any"))),
                 ..ScheduledFault::new(
-                    FaultVariant::Kill(NodeSet::One),
+                    FaultKind::Kill.at(NodeSet::One),
                     second * 1_000,
                     second * 1_000 + 500,
                     0,
@@ -147,8 +147,8 @@ mod tests {
         let mut script = Script::new(times, 3);
         for _ in 0..3 {
             for variant in [
-                FaultVariant::Kill(NodeSet::One),
-                FaultVariant::Pause(NodeSet::One),
+                FaultKind::Kill.at(NodeSet::One),
+                FaultKind::Pause.at(NodeSet::One),
             ] {
                 script.inject(variant, Trigger::new(EventKind::Ack, "healthy"), 0);
             }
@@ -168,7 +168,7 @@ mod tests {
             let kill = |(second, on): (u64, &str)| ScheduledFault {
                 at: Some(Box::new(Trigger::new(EventKind::Ack, on))),
                 ..ScheduledFault::new(
-                    FaultVariant::Kill(NodeSet::One),
+                    FaultKind::Kill.at(NodeSet::One),
                     second * 1_000,
                     second * 1_000 + 500,
                     0,

@@ -86,7 +86,7 @@ fn last_episodes(schedule: &Schedule, at_ms: u64, wanted: Range<usize>) -> Vec<u
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_nemesis::schedule::{EventKind, FaultVariant, HoldVariant, Trigger};
+    use splitbrain_nemesis::schedule::{EventKind, FaultSpec, HoldVariant, Trigger};
 
     use super::*;
 
@@ -99,7 +99,7 @@ mod tests {
             (2_100, 2_200),
             (2_450, 2_500),
         ];
-        let hold = |(start, stop)| ScheduledFault::new(FaultVariant::Hold(HoldVariant::One), start, stop, 0);
+        let hold = |(start, stop)| ScheduledFault::new(FaultSpec::hold(HoldVariant::One), start, stop, 0);
         let mut schedule = Schedule {
             events: times.map(hold).into(),
             ..Schedule::default()

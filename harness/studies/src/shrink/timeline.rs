@@ -264,10 +264,10 @@ mod tests {
     #[test]
     fn a_selector_keeps_its_fault_when_one_in_between_is_removed() {
         use splitbrain_nemesis::node::NodeSet;
-        use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Trigger};
+        use splitbrain_nemesis::schedule::{EventKind, Trigger};
         let fault = ScheduledFault {
             at: Some(Box::new(Trigger::new(EventKind::Ack, "others:3 healthy"))),
-            ..ScheduledFault::new(FaultVariant::Kill(NodeSet::One), 0, 1, 0)
+            ..ScheduledFault::new(FaultKind::Kill.at(NodeSet::One), 0, 1, 0)
         };
         let on = renumbered(&fault, 4, &[0, 1, 3, 4]).at.unwrap().on;
         assert_eq!(on.as_deref(), Some("others:2 healthy"));

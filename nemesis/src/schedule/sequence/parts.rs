@@ -10,7 +10,7 @@ use crate::grudge::PartitionShape;
 use crate::node::{Node, NodeSet};
 use crate::rng;
 use crate::schedule::generate::Bag;
-use crate::schedule::{DelayVariant, FaultKind, FaultVariant, Request, ScheduleError, Scope};
+use crate::schedule::{DelayVariant, FaultKind, FaultSpec, Request, ScheduleError, Scope};
 
 /// The most nodes of a group without a leader that get a turn in one pass.
 const GROUP_TURNS_MAX: usize = 3;
@@ -23,8 +23,8 @@ const LEAD_STEP_MS: u64 = 125;
 /// A pause of a dependency, which outlasts the timeouts of most requests to it.
 const STALL_MS: (u64, u64) = (2_500, 3_000);
 
-pub(super) const CUT_OFF: FaultVariant = FaultVariant::Partition(PartitionShape::Halves);
-pub(super) const LOSE_RESPONSES: FaultVariant = FaultVariant::Partition(PartitionShape::OneWay);
+pub(super) const CUT_OFF: FaultSpec = FaultSpec::partition(PartitionShape::Halves);
+pub(super) const LOSE_RESPONSES: FaultSpec = FaultSpec::partition(PartitionShape::OneWay);
 
 /// The faults of one scope. Its sequence describes that scope as if it were the whole cluster.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(super) struct Part {
     /// How many nodes get a turn.
     pub(super) turns: usize,
     /// The faults that accompany its next episodes, one each.
-    pub(super) background: VecDeque<FaultVariant>,
+    pub(super) background: VecDeque<FaultSpec>,
 }
 
 impl Part {
@@ -104,7 +104,7 @@ impl Builder {
         // A paused group executes each request and each retry when it resumes. A crash leaves updates that may never take
         // effect, and in a counter, those would hide the duplicates.
         for (_, peer) in &peers {
-            let pause = Step(FaultVariant::Pause(NodeSet::All), None, STALL_MS);
+            let pause = Step(FaultKind::Pause.at(NodeSet::All), None, STALL_MS);
             self.interrupt(pause.within(Scope::group(&groups[*peer].name)), &[], LEAD_MS);
         }
         for round in 0..ROUNDS.max(peers.len()) {
@@ -120,11 +120,11 @@ impl Builder {
                 0 => self
                     .stop(NodeSet::All, SHORT_MS, false)
                     .map(|it| it.within(Scope::group(&peer.name))),
-                _ => Some(Step(FaultVariant::Kill(NodeSet::Named), None, SHORT_MS)),
+                _ => Some(Step(FaultKind::Kill.at(NodeSet::Named), None, SHORT_MS)),
             };
             let steps = restart.into_iter().chain([
                 Step(LOSE_RESPONSES.within(scope), None, NO_RESPONSE_MS),
-                Step(FaultVariant::Pause(NodeSet::Named), None, (pause_ms, pause_ms)),
+                Step(FaultKind::Pause.at(NodeSet::Named), None, (pause_ms, pause_ms)),
             ]);
             for step in steps {
                 self.interrupt(step, &targets, LEAD_MS + (round % ROUNDS) as u64 * LEAD_STEP_MS);
@@ -142,7 +142,7 @@ impl Builder {
         if self.has_all_variants(FaultKind::Delay) {
             let range_ms = (lead_ms + OVERLAP_MS.0, lead_ms + OVERLAP_MS.1);
             self.push(
-                Step(FaultVariant::Delay(DelayVariant::AllLinks), None, range_ms),
+                Step(FaultSpec::delay(DelayVariant::AllLinks), None, range_ms),
                 start_ms,
             );
             start_ms += lead_ms;
@@ -198,7 +198,7 @@ impl Builder {
                     self.episode(Step(ISOLATE_ONE, Some(node), TAKEOVER_MS).within(scope), None);
                 }
                 if self.has_all_variants(FaultKind::Pause) {
-                    let pause = Step(FaultVariant::Pause(NodeSet::Named), Some(node), TAKEOVER_MS);
+                    let pause = Step(FaultKind::Pause.at(NodeSet::Named), Some(node), TAKEOVER_MS);
                     self.episode(pause.within(scope), None);
                 }
             }
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     /// `app` talks to `db` and to `cache`, and the nodes of `db` to each other.
-    fn tiers(kinds: &[FaultKind], variants: impl IntoIterator<Item = FaultVariant>) -> Sequence {
+    fn tiers(kinds: &[FaultKind], variants: impl IntoIterator<Item = FaultSpec>) -> Sequence {
         let mut db = NodeGroup::new("db", vec![Node(3), Node(4), Node(5)]);
         db.has_leader = true;
         Sequence {
@@ -311,7 +311,7 @@ mod tests {
         let variants = FaultKind::Kill
             .default_variants()
             .into_iter()
-            .chain([FaultVariant::wipes()[0]]);
+            .chain([FaultSpec::WIPES[0]]);
         let names = names(&tiers(&[FaultKind::Kill], variants), 1, 0);
         assert!(
             names.contains("kill wipe") && names.contains("kill all"),

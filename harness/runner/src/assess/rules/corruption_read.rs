@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use crate::assess::Recording;
@@ -20,8 +20,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 /// Whether a fault corrupts files on the fixed minority.
 pub(crate) fn corrupts_minority(fault: &FaultRecord) -> bool {
     fault.kind == FaultKind::CorruptFile.name()
-        && FaultVariant::named(FaultKind::CorruptFile, &fault.variant)
-            .is_some_and(FaultVariant::corrupts_minority)
+        && FaultSpec::named(FaultKind::CorruptFile, &fault.variant).is_some_and(FaultSpec::corrupts_minority)
 }
 
 fn list<'a>(files: impl Iterator<Item = &'a CorruptedFile>) -> Option<String> {

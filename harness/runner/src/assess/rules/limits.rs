@@ -6,7 +6,7 @@ use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::{Node, names};
 use splitbrain_nemesis::process::{UnexpectedExit, reported_signal};
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
 
@@ -270,7 +270,7 @@ fn stall_limit(test: &Test) -> Option<Limit> {
         .schedule
         .events
         .iter()
-        .any(|it| it.variant == FaultVariant::leader_stalls());
+        .any(|it| it.variant == FaultSpec::LEADER_STALLS);
     let detail = "socket timeouts do not follow a stalled clock: those set before the stall run in real time, and those set \
                   during it stay 100 times as long";
     (stalls && test.skews_virtual_clocks()).then(|| Limit::of_configuration("stalled-sockets", detail, None))

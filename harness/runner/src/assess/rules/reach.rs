@@ -8,7 +8,7 @@ use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, FileOp, Request, Scope};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, FileOp, Request, Scope};
 use splitbrain_reports::results::{Condition, FaultRecord};
 use splitbrain_service::wire::ErrorCode;
 
@@ -66,12 +66,12 @@ fn is_of_disks(fault: &FaultRecord) -> bool {
 
 fn cuts_clients(fault: &FaultRecord) -> bool {
     variant(fault).is_some_and(|it| {
-        it.unscoped() == FaultVariant::Cut(CutShape::Clients) || matches!(it.scope(), Some(Scope::Clients(_)))
+        it.unscoped() == FaultSpec::cut(CutShape::Clients) || matches!(it.scope(), Some(Scope::Clients(_)))
     })
 }
 
-fn variant(fault: &FaultRecord) -> Option<FaultVariant> {
-    FaultVariant::named(fault.kind.parse().ok()?, &fault.variant)
+fn variant(fault: &FaultRecord) -> Option<FaultSpec> {
+    FaultSpec::named(fault.kind.parse().ok()?, &fault.variant)
 }
 
 /// The distinct nodes that these faults targeted.
@@ -255,8 +255,8 @@ impl<'a> Observed<'a> {
         let is_requested = |scope: &Scope| requests.iter().any(|it| it.scope == Some(*scope));
         let type_of = |fault: &FaultRecord| {
             let is_action = self.test.is_external() && fault.kind == FaultKind::Action.name();
-            let scope = variant(fault).and_then(FaultVariant::scope);
-            let erases_data = variant(fault).is_some_and(FaultVariant::erases_data);
+            let scope = variant(fault).and_then(FaultSpec::scope);
+            let erases_data = variant(fault).is_some_and(FaultSpec::erases_data);
             let distinction = (cuts_clients(fault), erases_data, scope.filter(is_requested));
             (
                 fault.kind.clone(),
@@ -270,7 +270,7 @@ impl<'a> Observed<'a> {
         let mut seen = BTreeSet::from_iter(effective.map(type_of));
         let idle = Vec::from_iter(faults.iter().filter(|it| seen.insert(type_of(it))));
         let problem = |fault: &&FaultRecord| {
-            let scope = variant(fault).and_then(FaultVariant::scope);
+            let scope = variant(fault).and_then(FaultSpec::scope);
             Some(format!(
                 "{}{} had no effect, because {}",
                 fault.kind,

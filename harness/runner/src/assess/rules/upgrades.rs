@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::faults::Effects;
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, UpgradeVariant};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, UpgradeVariant};
 use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
@@ -20,7 +20,7 @@ fn evaluate(test: &Test, effects: &[Effects]) -> Option<Condition> {
     if test.schedule_file.is_some() || !test.nemesis.contains(&FaultKind::Upgrade) {
         return None;
     }
-    let round_trip = FaultVariant::Upgrade(UpgradeVariant::RoundTrip);
+    let round_trip = FaultSpec::upgrade(UpgradeVariant::RoundTrip);
     let changes: BTreeSet<(Node, bool)> = effects.iter().filter_map(|it| it.version_change).collect();
     of_changes(
         &changes,

@@ -63,7 +63,7 @@ struct External {
     hosts: Hosts,
     directory: PathBuf,
     /// The names of the faults in the schedule.
-    scheduled: Vec<&'static str>,
+    scheduled: Vec<String>,
     /// How much longer than scheduled a fault may be kept.
     overtime: Duration,
     pending: Mutex<Pending>,
@@ -145,8 +145,8 @@ impl External {
         let plan = test
             .at_sample_site(|site| spec.plan_external(driver, &Site { logs, ..site }, &pending.placement));
         let plan = plan.map_err(|error| Failure::Usage(spec.explain(&error)))?;
-        let mut scheduled: Vec<&str> = (test.schedule.events.iter())
-            .map(|fault| fault.variant.command_name())
+        let mut scheduled: Vec<String> = (test.schedule.events.iter())
+            .map(|fault| fault.variant.command_name().to_owned())
             .collect();
         scheduled.sort_unstable();
         scheduled.dedup();

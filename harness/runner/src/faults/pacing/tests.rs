@@ -51,7 +51,7 @@ impl Observer for Mock {
 }
 
 fn is_one_way_leader(fault: &ScheduledFault) -> bool {
-    fault.variant == FaultVariant::Partition(PartitionShape::OneWayLeader)
+    fault.variant == FaultSpec::partition(PartitionShape::OneWayLeader)
 }
 
 /// Conducts the default schedule of etcd with these options. Returns the test before and after, and the notes.

@@ -3,11 +3,12 @@ use std::ops::Range;
 use splitbrain_checker::history::{Key, NodeName, ProcessId};
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultVariant, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::*;
 use crate::config::options::TestOptions;
+use splitbrain_nemesis::schedule::FaultKind;
 
 const MS: u64 = 1_000_000;
 
@@ -42,7 +43,7 @@ fn read(value: i64, node: u16, term: u64, when_ms: Range<u64>) -> Op {
 }
 
 /// A fault that struck n2 from then until then.
-fn fault(id: u32, variant: FaultVariant, when_ms: Range<u64>) -> FaultRecord {
+fn fault(id: u32, variant: FaultSpec, when_ms: Range<u64>) -> FaultRecord {
     FaultRecord {
         id,
         kind: variant.kind().name().into(),
@@ -74,7 +75,7 @@ fn seen(node: &str, role: &str, term: u64, when_ms: Range<u64>) -> [NemesisEvent
 }
 
 /// What is told of a history of three nodes whose last op is the culprit.
-fn told(ops: Vec<Op>, faults: &[(FaultVariant, Range<u64>)], roles: &[[NemesisEvent; 2]]) -> Vec<Answered> {
+fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent; 2]]) -> Vec<Answered> {
     let options = TestOptions::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
     let mut test = crate::config::configure(options).unwrap();
     let numbered = || (0..).zip(faults);
@@ -134,7 +135,7 @@ fn texts(answered: &[Answered]) -> Vec<&str> {
     answered.iter().map(|answered| answered.text.as_str()).collect()
 }
 
-const ISOLATED: FaultVariant = FaultVariant::Partition(PartitionShape::IsolatedLeader);
+const ISOLATED: FaultSpec = FaultSpec::partition(PartitionShape::IsolatedLeader);
 
 #[test]
 fn a_deposed_leader_is_told_with_what_cut_it_off_and_who_knew_better() {
@@ -217,12 +218,12 @@ fn what_had_happened_to_the_nodes_in_between_is_told() {
     let roles = [seen("n2", "leader", 3, 700..1300)];
     for (variant, past, later) in [
         (
-            FaultVariant::Power(NodeSet::All),
+            FaultKind::Power.at(NodeSet::All),
             "it had no power until 500 ms before",
             "it lost power 20 ms later",
         ),
         (
-            FaultVariant::Kill(NodeSet::One),
+            FaultKind::Kill.at(NodeSet::One),
             "it had been killed, and was restarted 500 ms before",
             "it was killed 20 ms later",
         ),
@@ -235,7 +236,7 @@ fn what_had_happened_to_the_nodes_in_between_is_told() {
         assert_eq!(texts(&answered), expected);
     }
     // What was over before that explains nothing.
-    let answered = told(ops(), &[(FaultVariant::Kill(NodeSet::One), 20..90)], &roles);
+    let answered = told(ops(), &[(FaultKind::Kill.at(NodeSet::One), 20..90)], &roles);
     assert_eq!(answered[0].text, "n2, leading term 3, returned 4");
 }
 

@@ -5,9 +5,10 @@ use clap::ValueEnum;
 use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{EventKind, FaultVariant, Schedule, ScheduledFault, Trigger};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::{EventKind, FaultSpec, Schedule, ScheduledFault, Trigger};
 
-const ISOLATE: FaultVariant = FaultVariant::Partition(PartitionShape::One);
+const ISOLATE: FaultSpec = FaultSpec::partition(PartitionShape::One);
 const LEADER: &str = "leader";
 /// When the first fault is due, and how long a fault lasts before its end waits for an event.
 const STEP_MS: u64 = 100;
@@ -147,21 +148,21 @@ impl Scenario {
     }
 
     /// The faults of one episode. All have the same target, and are injected in this order.
-    pub(super) fn faults(self) -> Vec<FaultVariant> {
+    pub(super) fn faults(self) -> Vec<FaultSpec> {
         match self {
             Self::ReadCost => Vec::new(),
             Self::LaggingNode | Self::LongPartition => vec![ISOLATE],
             // The partition drops the resets that would reach the leader. With a plain partition, a leader that has the same
             // timeout as its followers steps down before they can elect a successor.
             Self::IdleLeader => vec![
-                FaultVariant::Partition(PartitionShape::OneWay),
-                FaultVariant::Cut(CutShape::Reset),
+                FaultSpec::partition(PartitionShape::OneWay),
+                FaultSpec::cut(CutShape::Reset),
             ],
             // Without the partition, a node that resumes or restarts would usually catch up before its first read.
-            Self::PausedLeader => vec![FaultVariant::Pause(NodeSet::One), ISOLATE],
-            Self::Restart => vec![FaultVariant::Kill(NodeSet::One), ISOLATE],
+            Self::PausedLeader => vec![FaultKind::Pause.at(NodeSet::One), ISOLATE],
+            Self::Restart => vec![FaultKind::Kill.at(NodeSet::One), ISOLATE],
             // The clock stalls first, so that the lease cannot expire while the partition is being injected.
-            Self::StalledClock => vec![FaultVariant::leader_stalls(), ISOLATE],
+            Self::StalledClock => vec![FaultSpec::LEADER_STALLS, ISOLATE],
         }
     }
 

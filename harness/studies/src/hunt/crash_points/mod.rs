@@ -11,9 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{
-    EventKind, FaultKind, FaultVariant, FileOp, Schedule, ScheduledFault, Trigger,
-};
+use splitbrain_nemesis::schedule::{EventKind, FaultKind, FileOp, Schedule, ScheduledFault, Trigger};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::FaultRecord;
 
@@ -277,11 +275,11 @@ impl CrashPoints {
         let start_ms = now_ms + phase.and_then(|phase| phase.outage_ms).unwrap_or(0);
         // A power failure would discard any other operation, and so repeat the point of the last sync.
         let variant = match (crash.of_all, trigger.event) {
-            (true, _) => FaultVariant::Power(NodeSet::All),
+            (true, _) => FaultKind::Power.at(NodeSet::All),
             (false, EventKind::After(op)) if op != FileOp::Fsync && field.has_kind(FaultKind::Kill) => {
-                FaultVariant::Kill(NodeSet::One)
+                FaultKind::Kill.at(NodeSet::One)
             }
-            (false, _) => FaultVariant::Power(NodeSet::One),
+            (false, _) => FaultKind::Power.at(NodeSet::One),
         };
         let at = Some(Box::new(Trigger {
             // Background work, such as switching to a new log file, is rare.

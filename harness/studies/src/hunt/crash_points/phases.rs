@@ -3,7 +3,7 @@
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{EventKind, FaultVariant, ScheduledFault, Trigger};
+use splitbrain_nemesis::schedule::{EventKind, FaultSpec, ScheduledFault, Trigger};
 use splitbrain_reports::results::FaultRecord;
 
 use super::{CATCH_UP_MS, DOWN_MS, ELECTION, SNAPSHOT, SNAPSHOT_MS, run_ms};
@@ -12,6 +12,7 @@ use crate::hunt::loads::{MISSED_WRITES, until_writes};
 use crate::hunt::pacing::Times;
 use crate::hunt::script::RECOVERY_PHASES;
 use crate::workload::Random;
+use splitbrain_nemesis::schedule::FaultKind;
 
 /// The acknowledgements before a phase is provoked: they show that the cluster has recovered, and are data to lose.
 const ACKS: u64 = 20;
@@ -20,7 +21,7 @@ const ACKS: u64 = 20;
 #[derive(Clone, Copy)]
 pub(super) struct Phase {
     pub(super) name: &'static str,
-    pub(super) variant: FaultVariant,
+    pub(super) variant: FaultSpec,
     pub(super) target: Option<&'static str>,
     /// How long the fault lasts, if the phase begins when it ends.
     pub(super) outage_ms: Option<u64>,
@@ -30,8 +31,8 @@ impl Phase {
     /// Those that the faults of the hunt can provoke.
     pub(super) fn all(field: &Field) -> Vec<Self> {
         let (power, isolation) = (
-            FaultVariant::Power(NodeSet::One),
-            FaultVariant::Partition(PartitionShape::One),
+            FaultKind::Power.at(NodeSet::One),
+            FaultSpec::partition(PartitionShape::One),
         );
         let phase = |name, variant, target, outage_ms| Self {
             name,
@@ -57,8 +58,7 @@ impl Phase {
             )));
         }
         let actions = field.system.properties().actions.iter();
-        phases
-            .extend(actions.map(|action| phase(action.name, FaultVariant::Action(action.name), None, None)));
+        phases.extend(actions.map(|action| phase(action.name, FaultSpec::action(action.name), None, None)));
         for phase in phases.iter_mut().filter(|_| field.sizes[0] == 1) {
             phase.target = phase.target.and(Some("any"));
         }

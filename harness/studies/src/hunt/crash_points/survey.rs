@@ -191,7 +191,6 @@ fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEvent]) -> Vec
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::NodeSet;
-    use splitbrain_nemesis::schedule::FaultVariant;
 
     use super::super::ELECTION;
     use super::super::tests::{event, fault};
@@ -252,7 +251,7 @@ mod tests {
     fn points_are_the_distinct_operations_of_each_phase_at_its_nodes() {
         let restart = Phase {
             name: "start-up",
-            variant: FaultVariant::Power(NodeSet::One),
+            variant: FaultKind::Power.at(NodeSet::One),
             target: Some("follower"),
             outage_ms: Some(1),
         };

@@ -9,26 +9,24 @@ mod shapes;
 pub(super) use composed::Planned;
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{
-    EventKind, FaultKind, FaultVariant, FileOp, HoldVariant, Schedule, Trigger,
-};
+use splitbrain_nemesis::schedule::{EventKind, FaultKind, FaultSpec, FileOp, HoldVariant, Schedule, Trigger};
 
 use super::field::Field;
 use super::pacing::Times;
 use super::script::{Handle, Script};
 use crate::workload::Random;
 
-const ISOLATE: FaultVariant = FaultVariant::Hold(HoldVariant::One);
-const HOLD_OUTGOING: FaultVariant = FaultVariant::Hold(HoldVariant::FromOne);
-const HOLD_INCOMING: FaultVariant = FaultVariant::Hold(HoldVariant::ToOne);
-const HOLD_CONNECTION: FaultVariant = FaultVariant::Hold(HoldVariant::Connection);
-const PARTITION: FaultVariant = FaultVariant::Partition(PartitionShape::One);
-const PAUSE: FaultVariant = FaultVariant::Pause(NodeSet::One);
-const KILL: FaultVariant = FaultVariant::Kill(NodeSet::One);
-const POWER: FaultVariant = FaultVariant::Power(NodeSet::One);
-const SLOW_DISK: FaultVariant = FaultVariant::SlowDisk(NodeSet::One);
+const ISOLATE: FaultSpec = FaultSpec::hold(HoldVariant::One);
+const HOLD_OUTGOING: FaultSpec = FaultSpec::hold(HoldVariant::FromOne);
+const HOLD_INCOMING: FaultSpec = FaultSpec::hold(HoldVariant::ToOne);
+const HOLD_CONNECTION: FaultSpec = FaultSpec::hold(HoldVariant::Connection);
+const PARTITION: FaultSpec = FaultSpec::partition(PartitionShape::One);
+const PAUSE: FaultSpec = FaultKind::Pause.at(NodeSet::One);
+const KILL: FaultSpec = FaultKind::Kill.at(NodeSet::One);
+const POWER: FaultSpec = FaultKind::Power.at(NodeSet::One);
+const SLOW_DISK: FaultSpec = FaultKind::SlowDisk.at(NodeSet::One);
 /// The faults that take one node out of the cluster, in the order in which they replace each other.
-const OUTAGES: [FaultVariant; 5] = [ISOLATE, PARTITION, KILL, PAUSE, POWER];
+const OUTAGES: [FaultSpec; 5] = [ISOLATE, PARTITION, KILL, PAUSE, POWER];
 
 const BEFORE_SYNC: EventKind = EventKind::Before(FileOp::Fsync);
 const AFTER_SYNC: EventKind = EventKind::After(FileOp::Fsync);
@@ -176,7 +174,7 @@ impl<'a> Episodes<'a> {
     }
 
     /// Takes a node out of the cluster, or two if they are a minority. After `HOLD_OUTGOING` it still receives the responses in flight.
-    fn remove(&mut self, outage: FaultVariant, at: Trigger) -> Handle {
+    fn remove(&mut self, outage: FaultSpec, at: Trigger) -> Handle {
         let can_hold = self.kinds.contains(&FaultKind::Hold);
         if self.removes_pairs && can_hold && at.event != EventKind::Now {
             return self.inject(&[ISOLATE], aimed(at, "pair"));
@@ -191,7 +189,7 @@ impl<'a> Episodes<'a> {
         isolation
     }
 
-    fn remove_and_restart_other(&mut self, outage: FaultVariant, at: Trigger) -> Handle {
+    fn remove_and_restart_other(&mut self, outage: FaultSpec, at: Trigger) -> Handle {
         let out = self.remove(outage, at);
         self.restart(NodeSet::One, now("healthy"));
         out
@@ -227,9 +225,9 @@ impl<'a> Episodes<'a> {
 
     fn restart(&mut self, nodes: NodeSet, at: Trigger) -> Handle {
         let mut crashes = [
-            FaultVariant::Power(nodes),
-            FaultVariant::Kill(nodes),
-            FaultVariant::TornWrite(nodes),
+            FaultKind::Power.at(nodes),
+            FaultKind::Kill.at(nodes),
+            FaultKind::TornWrite.at(nodes),
         ];
         crashes.rotate_left(self.random.choose(&[0, 0, 0, 1, 2]));
         let crash = self.inject(&crashes, at);
@@ -238,8 +236,8 @@ impl<'a> Episodes<'a> {
     }
 
     /// Injects the first of these faults that is possible now.
-    fn inject(&mut self, variants: &[FaultVariant], at: Trigger) -> Handle {
-        let is_possible = |it: &&FaultVariant| self.kinds.contains(&it.kind()) && self.script.admits(**it);
+    fn inject(&mut self, variants: &[FaultSpec], at: Trigger) -> Handle {
+        let is_possible = |it: &&FaultSpec| self.kinds.contains(&it.kind()) && self.script.admits(**it);
         let variant = *variants.iter().find(is_possible)?;
         let at = match [BEFORE_SYNC, AFTER_SYNC].contains(&at.event) && self.field.syncs == Some(false) {
             true => Trigger {
@@ -258,7 +256,7 @@ impl<'a> Episodes<'a> {
     fn inject_action(&mut self) -> Handle {
         let actions = self.field.system.properties().actions;
         let action = actions.get(self.random.below(actions.len().max(1) as u64) as usize)?;
-        self.inject(&[FaultVariant::Action(action.name)], now("any"))
+        self.inject(&[FaultSpec::action(action.name)], now("any"))
     }
 
     /// Fires once the healthy nodes serve clients. The clients of a test suite are not visible, so traffic replaces them.
@@ -341,7 +339,7 @@ impl<'a> Episodes<'a> {
             .unwrap_or(EventKind::Ack)
     }
 
-    fn outage(&mut self) -> FaultVariant {
+    fn outage(&mut self) -> FaultSpec {
         match self.one_in(2) {
             true => HOLD_OUTGOING,
             false => self.random.choose(&[ISOLATE, ISOLATE, KILL, POWER, PAUSE]),

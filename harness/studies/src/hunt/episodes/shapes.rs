@@ -1,12 +1,14 @@
 //! The types of episode. Each function appends one, or returns `None` if the run lacks the faults for it.
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{DriftVariant, EventKind, FaultVariant, MembershipVariant, Trigger};
+use splitbrain_nemesis::schedule::{DriftVariant, EventKind, FaultSpec, MembershipVariant, Trigger};
 
 use super::{
     AFTER_SYNC, BEFORE_SYNC, Episodes, HOLD_CONNECTION, HOLD_INCOMING, HOLD_OUTGOING, ISOLATE, PAUSE,
     RESPONSE_MS, SETTLE_MS, SLOW_DISK, aimed, now, nth,
 };
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Target;
 
 /// How the node that is out of the cluster changes in a rotation.
 #[derive(Clone, Copy)]
@@ -14,7 +16,7 @@ struct Step {
     event: EventKind,
     /// Whether it removes the peer of the event's node, or after acknowledgements, the leader.
     at_peer: bool,
-    outage: FaultVariant,
+    outage: FaultSpec,
     /// Whether the node that both quorums share is restarted.
     restarts: bool,
 }
@@ -160,8 +162,20 @@ impl Episodes<'_> {
     /// Elects a new leader as early as possible while the old one is cut off and may still hold its lease.
     pub(super) fn lease_race(&mut self) -> Option<()> {
         let at = self.served_by(true);
-        self.inject(&[FaultVariant::Drift(DriftVariant::LeaderSlow)], at)?;
-        self.inject(&[FaultVariant::Drift(DriftVariant::OneFast)], now("others"));
+        self.inject(
+            &[FaultSpec::new(
+                FaultKind::Drift,
+                Target::Drift(DriftVariant::LeaderSlow),
+            )],
+            at,
+        )?;
+        self.inject(
+            &[FaultSpec::new(
+                FaultKind::Drift,
+                Target::Drift(DriftVariant::OneFast),
+            )],
+            now("others"),
+        );
         let out = self.remove(ISOLATE, now(self.leader()))?;
         self.heal_after_reads(out);
         Some(())
@@ -241,7 +255,10 @@ impl Episodes<'_> {
         let members = self.inject(&[ISOLATE], now("others"));
         self.script.heal(Some(leader));
         self.inject(
-            &[FaultVariant::Membership(MembershipVariant::Replace)],
+            &[FaultSpec::new(
+                FaultKind::Membership,
+                Target::Membership(MembershipVariant::Replace),
+            )],
             now("any"),
         )?;
         self.script.wait(2 * self.script.times.failover_ms);

@@ -4,7 +4,7 @@ mod probes;
 mod states;
 
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{FaultKind, FaultVariant, Schedule, Trigger};
+use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule, Trigger};
 
 use self::states::Provoked;
 use super::{Episodes, IMPOSSIBLE_MAX, SETTLE_MS, aimed, now};
@@ -138,7 +138,7 @@ impl Episodes<'_> {
     fn remove_several(
         &mut self,
         count: u16,
-        outages: &[FaultVariant],
+        outages: &[FaultSpec],
         at: Trigger,
         target: impl Fn(&Self) -> String,
     ) -> Vec<usize> {

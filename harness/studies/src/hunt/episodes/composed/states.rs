@@ -2,7 +2,7 @@
 
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::MembershipVariant::{LeaderLeaves, Leave, Replace};
-use splitbrain_nemesis::schedule::{EventKind, FaultVariant, FileOp, Trigger};
+use splitbrain_nemesis::schedule::{EventKind, FaultSpec, FileOp, Trigger};
 
 use crate::hunt::combinations::{Combination, Participant, State};
 use crate::hunt::episodes::{
@@ -10,6 +10,8 @@ use crate::hunt::episodes::{
     SETTLE_MS, aimed, now, nth,
 };
 use crate::hunt::loads::{MISSED_WRITES, until_writes};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Target;
 
 /// The acknowledgements that a node misses before it catches up.
 const MISSED_ACKS: u64 = 20;
@@ -38,7 +40,7 @@ impl Episodes<'_> {
         provoked.has_other_members = state.changes_members();
         self.leaving = u16::from(matches!(
             state,
-            State::Change(FaultVariant::Membership(Leave | LeaderLeaves))
+            State::Change(fault) if matches!(fault.target(), Target::Membership(Leave | LeaderLeaves))
         ));
         let uninvolved = if removes_uninvolved { self.minority() } else { 0 };
         // Only holds can overlap with a fault of their own type.
@@ -106,8 +108,12 @@ impl Episodes<'_> {
                 // The node learns of this change only from the log or the snapshot that it receives.
                 if self.may_change_members && state != State::Recovery && !self.one_in(3) {
                     let at = self.served();
-                    provoked.has_other_members =
-                        self.inject(&[FaultVariant::Membership(Replace)], at).is_some();
+                    provoked.has_other_members = self
+                        .inject(
+                            &[FaultSpec::new(FaultKind::Membership, Target::Membership(Replace))],
+                            at,
+                        )
+                        .is_some();
                     self.script.wait(self.script.times.failover_ms);
                 }
                 let uninvolved = if provoked.has_other_members { 0 } else { uninvolved };
