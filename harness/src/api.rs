@@ -108,8 +108,8 @@ pub mod nemesis {
 /// Descriptions of systems under test.
 pub mod systems {
     pub use splitbrain_systems::{
-        Asked, Clocks, ClusterSize, MembershipChanges, Missing, MutantInfo, NodeAddrs, NodeSpec, Program,
-        Properties, ReadModeInfo, System, Venue, WriteQuorum,
+        Asked, Clocks, ClusterSize, MembershipChanges, Missing, MutantInfo, NodeAddrs, NodeSpec, OfferedMode,
+        Program, Properties, System, Venue, WriteQuorum,
     };
 }
 

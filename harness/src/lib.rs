@@ -37,13 +37,11 @@ use splitbrain_workloads::units;
 /// Call it before starting any thread, because a run must enter its namespaces first. Commands such as `hunt` start this program
 /// again, so it must always register the same things.
 pub fn main(registry: Registry) -> ExitCode {
-    let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
-    let name = program.file_name().unwrap_or_default().to_string_lossy();
-    match registry.with_program(&name).install() {
-        Ok(()) => cli::main(),
-        Err(failure) => {
-            output::note(&format!("error: {failure}"));
-            failure.exit().into()
+    match registry.check() {
+        Ok(()) => cli::main(&registry),
+        Err(problem) => {
+            output::note(&format!("error: {problem}"));
+            exit::Exit::Usage.into()
         }
     }
 }

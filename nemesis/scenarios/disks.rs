@@ -20,6 +20,7 @@ use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_nemesis::schedule::Target;
+use std::collections::BTreeSet;
 
 /// Sends a log request to a node, and returns the resulting length of its log.
 fn log(cluster: &Cluster, node: Node, request: &str) -> Result<usize, Box<dyn Error>> {
@@ -292,6 +293,9 @@ pub(crate) fn corrupt_file() -> Outcome {
             alone: false,
             nodes: vec![node],
             seed: 3,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         });
         inject_at_leader(&cluster, fault.as_mut())?;
         let exit = cluster
@@ -331,6 +335,9 @@ pub(crate) fn unnoticed() -> Outcome {
             alone: false,
             nodes: vec![LEADER],
             seed: 3,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         }],
         ..Schedule::default()
     };

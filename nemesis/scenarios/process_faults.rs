@@ -15,6 +15,7 @@ use crate::node::{PORT, TIMEOUT, send_request};
 use crate::single_faults::{LEADER, build, ensure_confirmed, leader};
 use crate::{Outcome, ensure};
 use splitbrain_nemesis::schedule::FaultKind;
+use std::collections::BTreeSet;
 
 /// A process exits on SIGTERM, or is killed if it ignores the signal. In both cases it is restarted.
 pub(crate) fn terminate() -> Outcome {
@@ -42,6 +43,9 @@ pub(crate) fn terminate() -> Outcome {
             alone: false,
             nodes: Vec::new(),
             seed: 5,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         });
         fault.set_up(arena)?;
         let targets = fault.start(arena)?;

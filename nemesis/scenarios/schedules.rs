@@ -15,6 +15,7 @@ use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Schedule, Sc
 use crate::cluster::Cluster;
 use crate::node::send_request;
 use crate::{Outcome, ensure};
+use std::collections::BTreeSet;
 
 const QUICK: Intervals = Intervals {
     head_ms: 50,
@@ -39,6 +40,9 @@ fn fault(id: u32, variant: FaultSpec, start_ms: u64, stop_ms: u64) -> ScheduledF
         alone: false,
         nodes: Vec::new(),
         seed: 1,
+        inject_after: BTreeSet::new(),
+        heal_after: BTreeSet::new(),
+        is_optional: false,
     }
 }
 

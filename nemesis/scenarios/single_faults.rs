@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 use crate::node::THREADS;
 use crate::{Outcome, ensure};
 use splitbrain_nemesis::schedule::Target;
+use std::collections::BTreeSet;
 
 pub(crate) const LEADER: Node = Node(2);
 
@@ -40,6 +41,9 @@ pub(crate) fn build(variant: FaultSpec, seed: u64) -> Box<dyn Fault> {
         alone: false,
         nodes: Vec::new(),
         seed,
+        inject_after: BTreeSet::new(),
+        heal_after: BTreeSet::new(),
+        is_optional: false,
     })
 }
 

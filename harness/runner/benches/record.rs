@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::history::{Header, read_native_file};
+use splitbrain_drivers::SharedDriver;
 use splitbrain_drivers::wire::{Era, Reply, ReplyBody, RequestBody, Served};
 use splitbrain_drivers::{
     Call, Completion, Connection, Driver, Endpoint, NodeId, NodeStatus, Role, StatusError, Version,
@@ -136,7 +137,7 @@ async fn drive(load: &Arc<Load>) {
                 movement: None,
                 read_mode: "log".to_owned(),
                 timeout: TIME,
-                driver: &NullSystem,
+                driver: SharedDriver::Plain(&NullSystem),
                 has_sessions: false,
                 has_versions: true,
                 greeting: None,

@@ -54,3 +54,4 @@ use splitbrain_workloads::units;
 
 pub use cluster::external::heal;
 pub use cluster::supervisor::supervise;
+pub use recording::read_plan;

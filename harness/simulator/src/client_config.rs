@@ -3,13 +3,14 @@
 //! 2012).
 
 use splitbrain_checker::history::VersionScope;
-use splitbrain_systems::{Asked, ReadModeInfo, System};
+use splitbrain_systems::{Asked, OfferedMode, System};
 
 use super::options::NODES_MAX;
 use super::protocols::SimulatedSystem;
 use crate::catalog;
 use crate::test_file::JudgedMode;
 use crate::workload::{Mix, Random, WORKLOADS, Weights, Workload};
+use splitbrain_systems::TestedSystem;
 
 /// Client threads for each node: a reader and another for each read mode of the largest system.
 const THREADS_PER_NODE: usize = 12;
@@ -61,7 +62,7 @@ pub(super) struct FixedSettings {
     /// The number of observers.
     pub(super) observers: Option<u16>,
     /// The read modes. They are generated if this is empty.
-    pub(super) read_modes: Vec<&'static ReadModeInfo>,
+    pub(super) read_modes: Vec<OfferedMode>,
     /// The number of Byzantine nodes, if that fault is enabled. The default is as many as the system tolerates, and at
     /// least one.
     pub(super) traitors: Option<u16>,
@@ -74,7 +75,7 @@ pub(super) struct FixedSettings {
 impl FixedSettings {
     /// The default choices for the number of voters, which are equally likely. They tolerate the requested number of
     /// Byzantine nodes, if the system can.
-    pub(super) fn sizes(&self, system: &dyn System) -> Vec<u16> {
+    pub(super) fn sizes(&self, system: &TestedSystem) -> Vec<u16> {
         let usual = system.properties().simulated_voters;
         let traitors = usize::from(self.traitors.unwrap_or(0));
         let tolerates =
@@ -99,7 +100,7 @@ pub(super) struct ClientConfig {
     pub(super) has_sessions: bool,
     /// The scope of the versions in responses.
     pub(super) versions: VersionScope,
-    pub(super) read_modes: Vec<&'static ReadModeInfo>,
+    pub(super) read_modes: Vec<OfferedMode>,
     /// The claim that each is checked against, for workloads other than registers.
     pub(super) claims: Vec<String>,
     pub(super) workload: &'static Workload,
@@ -117,7 +118,7 @@ impl ClientConfig {
         let mut random = Random::new(seed, "workbench");
         let options = (simulated.generate_options)(&mut random, rate);
         let mut pick = |count: usize| random.below(count as u64) as usize;
-        let system = simulated.system;
+        let system = &simulated.system;
         let sizes = fixed.sizes(system);
         let nodes = fixed.nodes.unwrap_or(sizes[pick(sizes.len())]);
         let mut observers = 0;
@@ -125,13 +126,17 @@ impl ClientConfig {
             observers = fixed.observers.unwrap_or(OBSERVERS[pick(OBSERVERS.len())]);
         }
         let moves = system.has_sessions() && pick(MOVES_ONE_IN) == 0;
-        let claim = |mode: &ReadModeInfo| fixed.claims.iter().find(|held| held.name == mode.name);
-        let exists = |mode: &&ReadModeInfo| {
+        let claim = |mode: &OfferedMode| fixed.claims.iter().find(|held| held.name == mode.name);
+        let exists = |mode: &&OfferedMode| {
             (observers > 0 || mode.asked == Asked::Voters)
                 && (fixed.workload.is_none() || claim(mode).is_some())
-                && !(fixed.has_traitors && system.properties().modes_that_trust_nodes.contains(&mode.name))
+                && !(fixed.has_traitors
+                    && system
+                        .properties()
+                        .modes_that_trust_nodes
+                        .contains(&mode.name.as_str()))
         };
-        let all: Vec<_> = system.read_modes().iter().filter(exists).collect();
+        let all: Vec<_> = system.read_modes().iter().filter(exists).cloned().collect();
         // Half of the runs have all modes, the others some.
         let read_modes = match pick(2) {
             _ if !fixed.read_modes.is_empty() => fixed.read_modes.clone(),
@@ -140,7 +145,7 @@ impl ClientConfig {
                 let certain = pick(all.len());
                 let chosen = |at: usize, pick: &mut dyn FnMut(usize) -> usize| at == certain || pick(4) == 0;
                 let modes = all.iter().enumerate().filter(|(at, _)| chosen(*at, &mut pick));
-                modes.map(|(_, mode)| *mode).collect()
+                modes.map(|(_, mode)| mode.clone()).collect()
             }
         };
         let claims = read_modes.iter().filter_map(|mode| claim(mode));

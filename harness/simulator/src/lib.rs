@@ -26,6 +26,7 @@ pub use protocols::{SimulatedSystem, named, simulated_systems};
 pub use report::anomaly;
 pub use seeds::{Campaign, FailingSeed, Finding, SeedFailure, Watcher, hunt};
 
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::config::{catalog, claims, rerun, test_file};
 use splitbrain_runner::exit::{self, Exit};
 use splitbrain_runner::failure::{self, Failure, Result};
@@ -36,11 +37,11 @@ use splitbrain_workloads::{self as workload, units};
 ///
 /// # Errors
 /// If the options name something unknown, or contradict each other.
-pub fn simulate(options: &SimulateOptions) -> Result<Exit> {
+pub fn simulate(options: &SimulateOptions, registry: &Registry) -> Result<Exit> {
     if let Some(file) = &options.replay {
-        return minimise::replay(file, options);
+        return minimise::replay(file, options, registry);
     }
-    let campaign = options.campaign()?;
+    let campaign = options.campaign(registry)?;
     // A user who traces or minimizes a seed has chosen it deliberately.
     let is_chosen = options.trace || options.shrink;
     if let Some(hint) = options.seeds.hint().filter(|_| !is_chosen) {

@@ -16,6 +16,7 @@ use crate::failure::{Failure, Result};
 use crate::output::{self, Table};
 use crate::rerun::quoted;
 use crate::store::RunDirectory;
+use splitbrain_runner::config::registry::Registry;
 
 /// The directory of minimized runs in the store.
 const DIRECTORY: &str = "simulated";
@@ -131,7 +132,7 @@ fn size_json(scenario: &Scenario) -> Value {
 ///
 /// # Errors
 /// [`Failure::Input`] if there is no such run in the file.
-pub(super) fn replay(file: &Path, options: &SimulateOptions) -> Result<Exit> {
+pub(super) fn replay(file: &Path, options: &SimulateOptions, registry: &Registry) -> Result<Exit> {
     let fail = |problem: String| Failure::Input(format!("{}: {problem}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| fail(error.to_string()))?;
     let scenario: Scenario = toml::from_str(&text).map_err(|error| fail(error.to_string()))?;
@@ -139,7 +140,7 @@ pub(super) fn replay(file: &Path, options: &SimulateOptions) -> Result<Exit> {
     let words = scenario.seed_of.split_whitespace().skip(2);
     let original_options =
         SimulateOptions::parse(words).map_err(|error| fail(format!("seed_of: {error}")))?;
-    let mut campaign = original_options.campaign()?;
+    let mut campaign = original_options.campaign(registry)?;
     let seed = original_options.seeds.0.start;
     record_panics();
     campaign.config.trace = options.trace;

@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use clap::{Args, Parser};
 use splitbrain_consensus::sim::{Nemesis, SimConfig};
-use splitbrain_systems::{Asked, REGISTER, ReadModeInfo};
+use splitbrain_systems::{Asked, OfferedMode, REGISTER};
 
 use super::client_config::{FixedSettings, RATE_DEFAULT};
 use super::protocols::{self, SimulatedSystem};
@@ -20,6 +20,7 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;
 use crate::units::Span;
+use splitbrain_runner::config::registry::Registry;
 
 /// The most nodes of a simulated cluster.
 pub(super) const NODES_MAX: u16 = 31;
@@ -181,7 +182,7 @@ impl SimulateOptions {
     ///
     /// # Errors
     /// [`Failure::Usage`] if they name something unknown, or contradict each other.
-    pub fn campaign(&self) -> Result<Campaign> {
+    pub fn campaign(&self, registry: &Registry) -> Result<Campaign> {
         let system = protocols::named(catalog::asked_for(self.system.as_deref(), self.mutant.as_deref()))?;
         if let Some(nodes) = self.nodes.filter(|nodes| *nodes == 0 || *nodes > NODES_MAX) {
             return Err(Failure::Usage(format!(
@@ -207,11 +208,11 @@ impl SimulateOptions {
             ));
         }
         let mutant = match &self.mutant {
-            Some(name) => Some(catalog::mutant(system.system, name)?),
+            Some(name) => Some(registry.mutant(&system.system, name)?),
             None => None,
         };
-        let mut campaign = Campaign::new(system, mutant.map(|mutant| mutant.name));
-        campaign.fixed = self.fixed(system)?;
+        let mut campaign = Campaign::new(system.clone(), mutant.map(|mutant| mutant.name));
+        campaign.fixed = self.fixed(system.clone(), registry)?;
         let workload = campaign.fixed.workload.map_or(REGISTER, |workload| workload.name);
         if let Some(note) = mutant.and_then(|mutant| hidden(mutant, workload)) {
             output::note_once(&format!("note: {note}"));
@@ -236,7 +237,7 @@ impl SimulateOptions {
         campaign.fixed.traitors = self.traitors;
         if lies && self.claim.is_none() {
             let asked_for = &campaign.fixed.read_modes;
-            without_trust_in_nodes(system.system, asked_for.clone(), true)?;
+            without_trust_in_nodes(&system.system, asked_for.clone(), true)?;
             campaign.fixed.has_traitors = true;
         }
         campaign.rate = self.rate.unwrap_or(RATE_DEFAULT);
@@ -248,8 +249,8 @@ impl SimulateOptions {
 
 impl SimulateOptions {
     /// What is not to be drawn from the seeds.
-    fn fixed(&self, simulated: SimulatedSystem) -> Result<FixedSettings> {
-        let system = simulated.system;
+    fn fixed(&self, simulated: SimulatedSystem, registry: &Registry) -> Result<FixedSettings> {
+        let system = &simulated.system;
         if let Some(observers) = self.observers.filter(|observers| *observers > 0) {
             if !system.properties().has_observers {
                 return Err(Failure::Usage(format!(
@@ -265,9 +266,9 @@ impl SimulateOptions {
         }
         let read_modes = match self.read_mode.is_empty() {
             true => Vec::new(),
-            false => catalog::read_modes(system, &self.read_mode)?,
+            false => registry.read_modes(system, &self.read_mode)?,
         };
-        let asks_observers = |mode: &&&ReadModeInfo| mode.asked == Asked::Observers;
+        let asks_observers = |mode: &&OfferedMode| mode.asked == Asked::Observers;
         if let Some(mode) = read_modes.iter().find(asks_observers)
             && self.observers.is_none_or(|observers| observers == 0)
         {
@@ -276,7 +277,7 @@ impl SimulateOptions {
                 mode.name
             )));
         }
-        let workload = catalog::workload_of(system, self.workload.as_deref())?;
+        let workload = registry.workload_of(system, self.workload.as_deref())?;
         let claim = self.claim.as_deref();
         let claim = claim.map(|claim| claims::named(workload, claim)).transpose()?;
         let is_of_registers = workload.ops.is_none();
@@ -290,7 +291,7 @@ impl SimulateOptions {
         let claims = match is_of_registers {
             true => Vec::new(),
             false => {
-                let modes = catalog::read_modes(system, &self.read_mode)?;
+                let modes = registry.read_modes(system, &self.read_mode)?;
                 claims::judged(system, workload, &modes, !read_modes.is_empty(), claim)?
             }
         };
@@ -338,7 +339,9 @@ mod tests {
     fn a_planted_bug_names_its_system() {
         let subject = |line: &str| {
             let options = SimulateOptions::parse(line.split_whitespace()).unwrap();
-            options.campaign().map(|campaign| campaign.subject())
+            options
+                .campaign(&Registry::default())
+                .map(|campaign| campaign.subject())
         };
         assert_eq!(
             subject("--mutant zab/commit-without-quorum").unwrap(),
@@ -352,7 +355,7 @@ mod tests {
     fn clusters_are_large_enough_for_the_liars_that_were_asked_for() {
         let unpromised = |line: &str| {
             let options = SimulateOptions::parse(line.split_whitespace()).unwrap();
-            let campaign = options.campaign().unwrap();
+            let campaign = options.campaign(&Registry::default()).unwrap();
             (0..20).any(|seed| campaign.why_no_guarantee(seed).is_some())
         };
         for liars in 1..=3 {

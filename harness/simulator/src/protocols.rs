@@ -19,16 +19,17 @@ use super::services::{RegistersIn, Replicated};
 use crate::failure::Result;
 use crate::names;
 use crate::workload::Random;
+use splitbrain_systems::TestedSystem;
 
 /// The maximum clock drift in a simulated cluster, in parts per million. It far exceeds real drift, to test the
 /// mechanisms that depend on the bound. The protocols are configured with the same bound.
 pub(super) const CLOCK_DRIFT_PPM: u64 = 300_000;
 
 /// A system with the functions that simulate it.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct SimulatedSystem {
     /// The system as the harness knows it.
-    pub system: &'static dyn System,
+    pub system: TestedSystem,
     /// Whether workloads other than registers are simulated.
     pub has_objects: bool,
     pub(super) run: RunSeed,
@@ -55,7 +56,7 @@ impl<S: Replicated> ForProtocol for Simulate<S> {
 
     fn with<P: Hosted + Simulated + 'static>(self) -> SimulatedSystem {
         SimulatedSystem {
-            system: self.0,
+            system: TestedSystem::of(self.0),
             has_objects: S::HAS_OBJECTS,
             run: run_seed::<P, S>,
             replay: replay_scenario::<P, S>,
@@ -85,8 +86,8 @@ fn generate_options<P: Hosted>(random: &mut Random, rate: u32) -> Vec<(String, S
 }
 
 /// The names of the systems that can be simulated.
-pub fn simulated_systems() -> impl Iterator<Item = &'static str> {
-    simulated().map(|simulated| simulated.system.name())
+pub fn simulated_systems() -> impl Iterator<Item = String> {
+    simulated().map(|simulated| simulated.system.name().to_owned())
 }
 
 /// The system of this name.
@@ -95,7 +96,7 @@ pub fn simulated_systems() -> impl Iterator<Item = &'static str> {
 /// If there is none, or it cannot be simulated; the error lists those that can.
 pub fn named(name: &str) -> Result<SimulatedSystem> {
     let known: Vec<_> = simulated().collect();
-    names::find("simulated system", name, &known, |known| known.system.name()).copied()
+    names::find("simulated system", name, &known, |known| known.system.name()).cloned()
 }
 
 fn run_seed<P: Simulated + Hosted, S: Replicated>(
@@ -151,6 +152,6 @@ fn settings<P: Simulated + Hosted, S: Replicated>(
         .expect("the options are known, and the mutant was looked up");
     let modes = client_config.read_modes.iter();
     let mode = |name| P::read_mode(S::read_mode(name)).expect("a mode that the system lists");
-    let modes = modes.map(|mode_info| mode(mode_info.name)).collect();
+    let modes = modes.map(|mode_info| mode(&mode_info.name)).collect();
     (options, modes, initial_state)
 }

@@ -127,7 +127,7 @@ pub(super) fn text(campaign: &Campaign, finding: &Finding, width: usize) -> Stri
 
 /// The cluster sizes that seeds can generate, such as `3 or 5`.
 fn sizes(campaign: &Campaign) -> String {
-    let mut sizes = campaign.fixed.sizes(campaign.system.system);
+    let mut sizes = campaign.fixed.sizes(&campaign.system.system);
     sizes.sort_unstable();
     sizes.dedup();
     let sizes: Vec<_> = sizes.iter().map(ToString::to_string).collect();

@@ -174,7 +174,12 @@ impl Campaign {
             command += &format!(" --observers {observers}");
         }
         if !self.fixed.read_modes.is_empty() {
-            let modes: Vec<_> = self.fixed.read_modes.iter().map(|mode| mode.name).collect();
+            let modes: Vec<_> = self
+                .fixed
+                .read_modes
+                .iter()
+                .map(|mode| mode.name.clone())
+                .collect();
             command += &format!(" --read-mode {}", modes.join(","));
         }
         if let Some(claim) = self.fixed.claim {
@@ -270,7 +275,7 @@ impl Campaign {
     pub(super) fn why_no_guarantee(&self, seed: u64) -> Option<String> {
         let is_byzantine = self.config.nemesis.contains(&Nemesis::Traitor);
         let nodes = self.generate(seed).0.nodes;
-        is_byzantine.then(|| unpromised(self.system.system, self.traitors(nodes).into(), nodes.into()))?
+        is_byzantine.then(|| unpromised(&self.system.system, self.traitors(nodes).into(), nodes.into()))?
     }
 
     /// Runs a simulation on this thread, and checks its history.

@@ -104,7 +104,7 @@ fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Op
     let (modes, linearizable) = (&client_config.read_modes, Consistency::Linearizable.name());
     let mut groups = match client_config.workload.ops {
         Some(_) => groups(&*checker, client_config.claims.iter().map(String::as_str)),
-        None => groups(&*checker, modes.iter().map(|mode| claim.unwrap_or(mode.claim))),
+        None => groups(&*checker, modes.iter().map(|mode| claim.unwrap_or(&mode.claim))),
     };
     // Versioned writes are linearizable even if no read mode is.
     let has_ordered_writes =
@@ -116,7 +116,7 @@ fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Op
     for (claim, group) in groups {
         let names = group
             .iter()
-            .map(|mode| modes[*mode].name)
+            .map(|mode| modes[*mode].name.clone())
             .collect::<Vec<_>>()
             .join(JOINT);
         match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {

@@ -25,6 +25,7 @@ use crate::output;
 use crate::store::compaction::Keep;
 use crate::units::Span;
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CampaignCommand {
@@ -42,11 +43,11 @@ pub(super) enum CampaignCommand {
     Close(CloseArgs),
 }
 
-pub(super) fn campaign(command: &CampaignCommand) -> Result<Exit> {
+pub(super) fn campaign(command: &CampaignCommand, registry: &Registry) -> Result<Exit> {
     match command {
-        CampaignCommand::Nightly(args) => nightly(args),
-        CampaignCommand::Plan(args) => plan(args),
-        CampaignCommand::Run(args) => run(args),
+        CampaignCommand::Nightly(args) => nightly(args, registry),
+        CampaignCommand::Plan(args) => plan(args, registry),
+        CampaignCommand::Run(args) => run(args, registry),
         CampaignCommand::Status(args) => status(args),
         CampaignCommand::Merge(args) => merge(args),
         CampaignCommand::Close(args) => close(args),
@@ -75,14 +76,14 @@ pub(super) struct NightlyArgs {
     expiry: Expiry,
 }
 
-fn nightly(args: &NightlyArgs) -> Result<Exit> {
+fn nightly(args: &NightlyArgs, registry: &Registry) -> Result<Exit> {
     args.reporting.outputs.remove()?;
     let directory = |name: &str| {
         args.output
             .clone()
             .unwrap_or_else(|| Path::new("nights").join(name))
     };
-    let file = CampaignFile::open(&args.file, args.execution.budget);
+    let file = CampaignFile::open(&args.file, args.execution.budget, registry);
     let name = file
         .as_ref()
         .map(|file| file.name.clone())
@@ -96,7 +97,8 @@ fn nightly(args: &NightlyArgs) -> Result<Exit> {
         return file.map(|_| Exit::Pass);
     };
     let directory = Nightly::open(&path)?;
-    let result = file.and_then(|file| execute_nightly(args, &file.with_speed(args.speed), &directory));
+    let result =
+        file.and_then(|file| execute_nightly(args, &file.with_speed(args.speed), &directory, registry));
     result.inspect_err(|failure| {
         mark_unfinished(
             args,
@@ -123,12 +125,17 @@ fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
     }
 }
 
-fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly) -> Result<Exit> {
+fn execute_nightly(
+    args: &NightlyArgs,
+    file: &CampaignFile,
+    directory: &Nightly,
+    registry: &Registry,
+) -> Result<Exit> {
     let dashboards = Dashboards {
         known_issues: args.reporting.known_issues.read()?,
         fail_on: args.reporting.fail_on,
     };
-    let (tonight, plan) = directory.for_build(file, args.execution.build.as_deref(), args.new)?;
+    let (tonight, plan) = directory.for_build(file, args.execution.build.as_deref(), args.new, registry)?;
     let label = &plan.header.night;
     if nightly::is_merged(&tonight) && !args.execution.retry_harness_errors {
         output::note(&format!("the run {label} has finished; --new starts another"));
@@ -144,7 +151,7 @@ fn execute_nightly(args: &NightlyArgs, file: &CampaignFile, directory: &Nightly)
             directory,
             &format!("The nightly run {label} has not finished."),
         );
-        if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE)? {
+        if let Some(interrupted) = args.execution.run(&tonight, &plan, Partition::WHOLE, registry)? {
             let report = Report::of_directory(&tonight, Partition::WHOLE, &dashboards.known_issues)?;
             if report.exit(args.reporting.fail_on)? != Exit::Violation {
                 return Ok(interrupted);
@@ -215,8 +222,8 @@ pub(super) struct PlanArgs {
     speed: Option<crate::config::Speed>,
 }
 
-fn plan(args: &PlanArgs) -> Result<Exit> {
-    let file = CampaignFile::open(&args.file, args.budget)?.with_speed(args.speed);
+fn plan(args: &PlanArgs, registry: &Registry) -> Result<Exit> {
+    let file = CampaignFile::open(&args.file, args.budget, registry)?.with_speed(args.speed);
     let night = args.night.clone().unwrap_or_else(|| Utc::now().date());
     let first_seed = args
         .first_seed
@@ -226,8 +233,8 @@ fn plan(args: &PlanArgs) -> Result<Exit> {
             "--budget applies only to a system; set `budget` in the campaign file".to_owned(),
         ));
     }
-    let plan = Plan::make(&file, &night, first_seed)?.for_shards(args.shards.get())?;
-    let directory = create_night(&args.output, &file, &plan, args.database.as_deref())?;
+    let plan = Plan::make(&file, &night, first_seed, registry)?.for_shards(args.shards.get())?;
+    let directory = create_night(&args.output, &file, &plan, args.database.as_deref(), registry)?;
     output::print(&format!(
         "{}\n{} of {}, nightly run {night}; plan {}\n",
         directory.plan_file().display(),
@@ -273,13 +280,19 @@ struct Execution {
 
 impl Execution {
     /// Executes the remaining units. Returns the exit code of the signal that interrupted them, if one did.
-    fn run(&self, directory: &CampaignDirectory, plan: &Plan, partition: Partition) -> Result<Option<Exit>> {
+    fn run(
+        &self,
+        directory: &CampaignDirectory,
+        plan: &Plan,
+        partition: Partition,
+        registry: &Registry,
+    ) -> Result<Option<Exit>> {
         let mut options = run::Execution::default();
         (options.partition, options.jobs, options.keep) = (partition, self.jobs.get(), self.keep);
         options.budget = self.budget.map(|budget| budget.0);
         options.retries_harness_errors = self.retry_harness_errors;
         options.build.clone_from(&self.build);
-        let interrupted = run::execute(directory, plan, &options)?;
+        let interrupted = run::execute(directory, plan, &options, registry)?;
         if interrupted.is_some() {
             output::note("interrupted; rerun the same command to continue");
         }
@@ -287,7 +300,7 @@ impl Execution {
     }
 }
 
-fn run(args: &RunArgs) -> Result<Exit> {
+fn run(args: &RunArgs, registry: &Registry) -> Result<Exit> {
     let directory = CampaignDirectory::open(&args.dir)?;
     let plan = Plan::read(&directory.plan_file())?;
     let partition = match args.partition {
@@ -300,7 +313,7 @@ fn run(args: &RunArgs) -> Result<Exit> {
             None => Partition::WHOLE,
         },
     };
-    let interrupted = args.execution.run(&directory, &plan, partition)?;
+    let interrupted = args.execution.run(&directory, &plan, partition, registry)?;
     let report = Report::of_directory(&directory, partition, &KnownIssues::default())?;
     let exit = report
         .exit(FailOn::Unknown)?

@@ -29,6 +29,7 @@ use crate::report::responders;
 use crate::store::RunDirectory;
 
 use crate::workload::Model;
+use splitbrain_runner::config::registry::Registry;
 
 /// The text at the end of `check --help`.
 pub(super) const MORE: &str = "\
@@ -63,7 +64,7 @@ pub(crate) struct CheckArgs {
 }
 
 /// Checks every file, and returns the exit code of the worst verdict.
-pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
+pub(super) fn check(args: &CheckArgs, registry: &Registry) -> Result<Exit> {
     crate::store::limits::memory_bytes()?;
     let names = args
         .by
@@ -103,7 +104,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     for file in &args.files {
         let (mut read, mut verdicts) = (Vec::new(), Vec::new());
         for (args, model) in each.iter().zip(&models) {
-            let exit = match check_file(file, *model, args, &mut read) {
+            let exit = match check_file(file, *model, args, &mut read, registry) {
                 Ok(checked) => {
                     let report = &checked.report;
                     verdicts.push(Some(report.verdict));
@@ -158,6 +159,7 @@ fn check_file(
     requested: Option<Consistency>,
     args: &CheckArgs,
     kept: &mut Vec<Imported>,
+    registry: &Registry,
 ) -> Result<Checked> {
     if let Some(checked) =
         check_flat(file, requested, args).or_else(|| check_flat_registers(file, requested, args))
@@ -165,12 +167,12 @@ fn check_file(
         return Ok(checked);
     }
     let is_directory = file.is_dir();
-    if is_directory && let Some(checked) = check_long_run(file, args)? {
+    if is_directory && let Some(checked) = check_long_run(file, args, registry)? {
         return Ok(checked);
     }
     let started = Instant::now();
     if kept.is_empty() {
-        let model = check_claim::model_of(file, &args.by());
+        let model = check_claim::model_of(file, &args.by(), registry);
         let read = history_file::read(file, args.format, model)?;
         let by_time = read.in_time_order();
         let mut orders = Vec::from_iter([read].into_iter().chain(by_time));
@@ -208,15 +210,15 @@ fn check_file(
                 return Err(isolation::refusal(file, level, "registers"));
             }
             let model = calls::native_model(parsed, by.model(), file)?;
-            let claims = Claims::of(file, requested, by)?;
+            let claims = Claims::of(file, requested, by, registry)?;
             let (consistency, mut outcome) = check_modes(&parsed.history, read.versions, file, &claims, by)?;
             if let Some(found) = &mut outcome.counterexample {
-                found.answered = responders::in_folder(file, &parsed.history, found);
+                found.answered = responders::in_folder(file, &parsed.history, found, registry);
             }
             (model.into(), consistency, outcome)
         }
         Content::Calls(calls) => match is_directory
-            .then(|| check_claim::check_run(read, file, by))
+            .then(|| check_claim::check_run(read, file, by, registry))
             .transpose()?
             .flatten()
         {
@@ -240,7 +242,7 @@ fn check_file(
         [parse_ms, check_ms],
     );
     if is_directory {
-        checked.add_run(file, by)?;
+        checked.add_run(file, by, registry)?;
     }
     checked.report.isolation = model
         .built_in()
@@ -251,17 +253,17 @@ fn check_file(
 }
 
 /// Checks the directory of a long run in bounded memory, unless the options need the whole history.
-fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
+fn check_long_run(file: &Path, args: &CheckArgs, registry: &Registry) -> Result<Option<Checked>> {
     if args.explain || args.html.is_some() || args.format.is_some() {
         return Ok(None);
     }
     let (started, by) = (Instant::now(), args.by());
-    let Some((model, format, outcome)) = check_claim::check_long_run_claims(file, &by)? else {
+    let Some((model, format, outcome)) = check_claim::check_long_run_claims(file, &by, registry)? else {
         return Ok(None);
     };
     let times_ms = [0.0, started.elapsed().as_secs_f64() * 1e3];
     let mut checked = Checked::new(file, (format, model, OWN_CLAIMS), outcome, times_ms);
-    checked.add_run(file, &by)?;
+    checked.add_run(file, &by, registry)?;
     Ok(Some(checked))
 }
 
@@ -381,11 +383,11 @@ impl Checked {
 
     /// Takes into account what is known of the run in `directory`. Its history is not valid if the run lacked evidence, and is
     /// no violation if the run could not confirm one.
-    fn add_run(&mut self, directory: &Path, by: &JudgeOptions) -> Result<()> {
+    fn add_run(&mut self, directory: &Path, by: &JudgeOptions, registry: &Registry) -> Result<()> {
         let report = &mut self.report;
         let is_invalid = report.verdict == ClaimVerdict::Invalid;
         let excuse = if is_invalid {
-            check_claim::excuse(directory, by)?
+            check_claim::excuse(directory, by, registry)?
         } else {
             None
         };
@@ -393,10 +395,14 @@ impl Checked {
         let run = RunDirectory::open(directory)
             .ok()
             .filter(|run| run.nemesis().is_file() || run.results().is_file());
-        let results = run.as_ref().map(stored::results).transpose()?.unwrap_or_default();
+        let results = run
+            .as_ref()
+            .map(|run| stored::results(run, registry))
+            .transpose()?
+            .unwrap_or_default();
         let truncation = run
             .as_ref()
-            .map(|run| stored::truncation(run, &results))
+            .map(|run| stored::truncation(run, &results, registry))
             .transpose()?;
         let is_recorded = run.is_some_and(|run| run.record().is_file());
         // A user's rule about the whole history may rely on the final operations, as one about a drained queue does.

@@ -20,6 +20,7 @@ use crate::output;
 use crate::report::responders;
 use crate::test_file::Test;
 use crate::workload::Model;
+use splitbrain_runner::config::registry::Registry;
 
 /// Checks the history that was `read` from the run directory `file` against the claims of its read modes. The
 /// result includes the name of what was checked. Returns `None` if `file` is not a run directory, or the
@@ -31,8 +32,9 @@ pub(super) fn check_run(
     read: &Imported,
     file: &Path,
     by: &JudgeOptions,
+    registry: &Registry,
 ) -> Result<Option<(Model, &'static str, Judged)>> {
-    let Some(test) = test_of(file, by)? else {
+    let Some(test) = test_of(file, by, registry)? else {
         return Ok(None);
     };
     let Some(ops) = test.workload()?.ops else {
@@ -51,8 +53,9 @@ pub(super) fn check_run(
 pub(super) fn check_long_run_claims(
     file: &Path,
     by: &JudgeOptions,
+    registry: &Registry,
 ) -> Result<Option<(Model, Format, Judged)>> {
-    let (Some(test), history) = (test_of(file, by)?, file.join("history.jsonl")) else {
+    let (Some(test), history) = (test_of(file, by, registry)?, file.join("history.jsonl")) else {
         return Ok(None);
     };
     let Some(long) = Long::for_check(&test, &history) else {
@@ -71,7 +74,7 @@ pub(super) fn check_long_run_claims(
         return Ok(Some((workload.model, Format::ElleJson, summary)));
     }
     if let Some(found) = &mut summary.counterexample {
-        found.answered = responders::in_folder(file, &outcome.run.history, found);
+        found.answered = responders::in_folder(file, &outcome.run.history, found, registry);
     }
     let model = match test.header().model {
         DataModel::Register => BuiltIn::Register,
@@ -97,18 +100,19 @@ fn summarize(test: &Test, mut checked: Checked, ops: usize, by: &JudgeOptions) -
 }
 
 /// The model that `file` will be checked with, if the options or its run name one. Errors in the run are reported later.
-pub(super) fn model_of(file: &Path, by: &JudgeOptions) -> Option<Model> {
-    by.model().or_else(|| Some(test_of(file, by).ok()??.ops()?.model))
+pub(super) fn model_of(file: &Path, by: &JudgeOptions, registry: &Registry) -> Option<Model> {
+    by.model()
+        .or_else(|| Some(test_of(file, by, registry).ok()??.ops()?.model))
 }
 
 /// The test of the run in the directory `file`. Returns `None` if `file` is not a run directory, or the
 /// options request a check other than the run's claims.
-fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
+fn test_of(file: &Path, by: &JudgeOptions, registry: &Registry) -> Result<Option<Test>> {
     let path = file.join("test.json");
     // Other tools also write a file with this name.
     let is_ours = || fs::read_to_string(&path).is_ok_and(|text| text.contains("\"splitbrain\""));
     match by.leaves_all_to_the_run() && is_ours() {
-        true => Test::read(&path).map(Some),
+        true => Test::read(&path, registry).map(Some),
         false => Ok(None),
     }
 }
@@ -117,8 +121,8 @@ fn test_of(file: &Path, by: &JudgeOptions) -> Result<Option<Test>> {
 ///
 /// # Errors
 /// If the test of the run cannot be read.
-pub(super) fn excuse(file: &Path, by: &JudgeOptions) -> Result<Option<String>> {
-    let why = test_of(file, by)?
+pub(super) fn excuse(file: &Path, by: &JudgeOptions, registry: &Registry) -> Result<Option<String>> {
+    let why = test_of(file, by, registry)?
         .as_ref()
         .map(unpromised_by)
         .transpose()?

@@ -16,6 +16,7 @@ use crate::failure::Result;
 use crate::names;
 use crate::output;
 use crate::test_file::{JudgedMode, Test};
+use splitbrain_runner::config::registry::Registry;
 
 /// The label for reads without a mode, in a history in which other reads have one.
 pub(super) const NAMELESS: &str = "reads without a mode";
@@ -38,7 +39,12 @@ pub(super) struct Claims {
 
 impl Claims {
     /// The requested model, or else the claims of the run in the directory `file`.
-    pub(super) fn of(file: &Path, requested: Option<Consistency>, by: &JudgeOptions) -> Result<Self> {
+    pub(super) fn of(
+        file: &Path,
+        requested: Option<Consistency>,
+        by: &JudgeOptions,
+        registry: &Registry,
+    ) -> Result<Self> {
         let test = file.join("test.json");
         let mut claims = Self {
             own: Vec::new(),
@@ -49,13 +55,13 @@ impl Claims {
         };
         // Only linearizability has witnesses.
         if requested.is_none() && !by.certifies() && test.is_file() {
-            let test = Test::read(&test)?;
+            let test = Test::read(&test, registry)?;
             claims.versions = test.versions()?;
             claims.versions_must_differ = test.has_exact_versions();
             for mode in &test.read_modes {
                 claims.own.push((mode.name.clone(), catalog::model(&mode.claim)?));
             }
-            claims.modes = test.read_modes;
+            claims.modes = test.read_modes.clone();
         } else if requested.is_none() && by.read_mode().is_none() && test.is_file() {
             output::note_once(
                 "note: for a witness, every read mode is checked for linearizability, even if the run claims less; \
@@ -218,6 +224,7 @@ pub(super) fn of_mode(history: &History, mode: &str, file: &Path) -> Result<Hist
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::config::registry::Registry;
     use std::fs;
 
     use clap::Parser as _;
@@ -242,6 +249,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let test = crate::config::configure(
             TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap(),
+            &Registry::default(),
         )
         .unwrap();
         fs::write(directory.path().join("test.json"), test.to_json()).unwrap();
@@ -256,7 +264,7 @@ mod tests {
             let requested = options
                 .strip_prefix("--consistency=")
                 .map(|name| catalog::model(name).unwrap());
-            let claims = Claims::of(file, requested, &args.by()).unwrap();
+            let claims = Claims::of(file, requested, &args.by(), &Registry::default()).unwrap();
             let (model, judged) = check_modes(&history, None, file, &claims, &args.by()).unwrap();
             (model, judged.verdict, judged.reason)
         };

@@ -6,14 +6,15 @@ use clap_complete::{CompleteEnv, Shell};
 
 use super::Cli;
 use crate::failure::{Failure, Result};
+use splitbrain_runner::config::registry::Registry;
 
 /// The environment variable with which a shell's script requests completions.
 const REQUEST_VARIABLE: &str = "SPLITBRAIN_COMPLETE";
 const PROGRAM: &str = "splitbrain";
 
 /// Prints the completions and exits, if a shell has requested them.
-pub(super) fn respond() {
-    CompleteEnv::with_factory(Cli::command)
+pub(super) fn respond(registry: &Registry) {
+    CompleteEnv::with_factory(|| crate::config::completion::with_names(Cli::command(), registry))
         .var(REQUEST_VARIABLE)
         .complete();
 }

@@ -8,17 +8,18 @@ use splitbrain_nemesis::sandbox::{self, Probe, SubordinateIds};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::System;
 
-use crate::config::registry::registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 use crate::output;
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// The arguments of `doctor`.
 #[derive(Args, Debug)]
 pub(super) struct DoctorArgs {
     /// A system file, or a name from `list systems` [default: check this machine]
-    #[arg(value_name = "SYSTEM", add = crate::config::completion::system())]
+    #[arg(value_name = "SYSTEM")]
     system: Option<String>,
     /// Try only this workload [default: all that the system serves]
     #[arg(long, value_name = "NAME", requires = "system")]
@@ -44,7 +45,7 @@ pub(super) struct DoctorArgs {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Check {
     /// `sandbox`, or the name of a fault.
-    name: &'static str,
+    name: String,
     possible: bool,
     /// How it was verified, or why it is unavailable.
     reason: String,
@@ -69,7 +70,7 @@ struct Findings {
 ///
 /// # Errors
 /// [`Failure::Host`] if the checks cannot be run.
-pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
+pub(super) fn doctor(args: DoctorArgs, registry: &Registry) -> Result<ExitCode> {
     if args.system.is_some() {
         let options = TestOptions {
             system: args.system,
@@ -81,15 +82,17 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
         };
 
         return match args.controls {
-            true => splitbrain_studies::controls::run_controls(&options, args.json).map(ExitCode::from),
-            false => crate::run::diagnosis::doctor(&options, args.json),
+            true => {
+                splitbrain_studies::controls::run_controls(&options, args.json, registry).map(ExitCode::from)
+            }
+            false => crate::run::diagnosis::doctor(&options, args.json, registry),
         };
     }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;
     let mut findings = Findings {
         privilege: if probe.user_namespace { "user" } else { "root" },
-        checks: checks(&probe),
-        systems: foreign_systems(),
+        checks: checks(&probe, registry),
+        systems: foreign_systems(registry),
         images: image_checks(&probe),
         virtual_clocks: clock_check(),
     };
@@ -114,7 +117,7 @@ pub(super) fn doctor(args: DoctorArgs) -> Result<ExitCode> {
     })
 }
 
-fn checks(probe: &Probe) -> Vec<Check> {
+fn checks(probe: &Probe, registry: &Registry) -> Vec<Check> {
     let world = match &probe.sandbox {
         Ok(()) if probe.user_namespace => Ok("a sandbox was created in a user namespace".to_owned()),
         Ok(()) => Ok("a sandbox was created".to_owned()),
@@ -162,16 +165,20 @@ fn checks(probe: &Probe) -> Vec<Check> {
             mend: mend.map(str::to_owned),
         },
     };
-    let faults = FaultKind::all()
+    let faults = registry
+        .fault_kinds()
         .into_iter()
-        .map(|kind| check(kind.name(), fault(kind)));
-    [check("sandbox", world)].into_iter().chain(faults).collect()
+        .map(|kind| check(kind.name().to_string(), fault(kind)));
+    [check("sandbox".to_string(), world)]
+        .into_iter()
+        .chain(faults)
+        .collect()
 }
 
 fn clock_check() -> Check {
     let probed = splitbrain_clock::probe();
     Check {
-        name: "virtual clocks",
+        name: "virtual clocks".to_string(),
         possible: probed.is_ok(),
         reason: probed.map_or_else(
             |error| {
@@ -193,7 +200,7 @@ fn image_checks(probe: &Probe) -> Vec<Check> {
         .find(|engine| splitbrain_systems::is_in_path(engine));
     vec![
         Check {
-            name: "users",
+            name: "users".to_string(),
             possible: ids.is_ok(),
             reason: match &ids {
                 Ok(()) => "entrypoints can chown files and switch users".to_owned(),
@@ -205,7 +212,7 @@ format!("sudo apt-get install uidmap\n  sudo usermod --add-subuids {range} --add
             }),
         },
         Check {
-            name: "image names",
+            name: "image names".to_string(),
             possible: engine.is_some(),
             reason: engine.map_or("only archives and layouts can be used".to_owned(), |engine| format!("{engine} is installed")),
             mend: engine.is_none().then(|| "sudo apt-get install skopeo".to_owned()),
@@ -214,12 +221,12 @@ format!("sudo apt-get install uidmap\n  sudo usermod --add-subuids {range} --add
 }
 
 /// Checks which third-party systems are installed.
-fn foreign_systems() -> Vec<Check> {
-    let foreign = registry().systems().iter().filter(|system| !system.is_bundled());
-    let check = |system: &&dyn System| {
+fn foreign_systems(registry: &Registry) -> Vec<Check> {
+    let foreign = registry.systems().iter().filter(|system| !system.is_bundled());
+    let check = |system: &TestedSystem| {
         let missing = system.properties().program.missing(None);
         Check {
-            name: system.name(),
+            name: system.name().to_owned(),
             possible: missing.is_none(),
             reason: missing
                 .as_ref()
@@ -250,7 +257,7 @@ fn text(findings: &Findings) -> String {
     let fixes = findings
         .checks
         .iter()
-        .filter_map(|check| Some((check.mend.as_deref()?, check.name)));
+        .filter_map(|check| Some((check.mend.as_deref()?, check.name.as_str())));
     for (mend, names) in grouped(fixes) {
         let heading = output::wrap(&format!("To enable {}:", names.join(", ")), output::width());
         text += &format!("\n{heading}\n  {mend}\n");
@@ -275,7 +282,7 @@ fn text(findings: &Findings) -> String {
         summary(&findings.systems, "–")
     );
     for check in &findings.systems {
-        if let Some(mend) = check.mend.as_ref().filter(|_| !is_only_downloaded(check.name)) {
+        if let Some(mend) = check.mend.as_ref().filter(|_| !is_only_downloaded(&check.name)) {
             text += &format!("\nTo run {}:\n  {mend}\n", check.name);
         }
     }
@@ -290,9 +297,13 @@ fn is_only_downloaded(system: &str) -> bool {
 /// Lists the names of what works, and gives the reason for the rest, marked with `missing`.
 fn summary(checks: &[Check], missing: &str) -> String {
     let (working, failing): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| check.possible);
-    let names: Vec<&str> = working.iter().map(|check| check.name).collect();
+    let names: Vec<&str> = working.iter().map(|check| check.name.as_str()).collect();
     let mut lines = Vec::from_iter((!names.is_empty()).then(|| format!("✓ {}", names.join(", "))));
-    for (problem, names) in grouped(failing.iter().map(|check| (check.reason.as_str(), check.name))) {
+    for (problem, names) in grouped(
+        failing
+            .iter()
+            .map(|check| (check.reason.as_str(), check.name.as_str())),
+    ) {
         lines.push(format!("{missing} {}: {problem}", names.join(", ")));
     }
     lines
@@ -323,8 +334,11 @@ mod tests {
     use super::*;
 
     fn possible(probe: &Probe) -> Vec<(&'static str, bool)> {
-        let found = checks(probe);
-        found.iter().map(|check| (check.name, check.possible)).collect()
+        let found = checks(probe, &Registry::default());
+        found
+            .iter()
+            .map(|check| (check.name.as_str(), check.possible))
+            .collect()
     }
 
     #[test]
@@ -373,7 +387,7 @@ mod tests {
         let findings = Findings {
             virtual_clocks: clock_check(),
             privilege: "user",
-            checks: checks(&probe),
+            checks: checks(&probe, &Registry::default()),
             systems: Vec::new(),
             images: Vec::new(),
         };
@@ -406,7 +420,9 @@ mod tests {
             missing: Vec::new(),
         };
         assert!(possible(&probe).iter().all(|(_, possible)| !possible));
-        let mends = checks(&probe).into_iter().filter_map(|check| check.mend);
+        let mends = checks(&probe, &Registry::default())
+            .into_iter()
+            .filter_map(|check| check.mend);
         assert_eq!(mends.count(), 1);
     }
 }

@@ -11,6 +11,7 @@ use super::init_campaign;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::{names, output};
+use splitbrain_runner::config::registry::Registry;
 
 const SCHEMA_FILE: &str = "system.schema.json";
 
@@ -37,7 +38,7 @@ pub(super) struct InitArgs {
     system: Option<String>,
 }
 
-pub(super) fn init(args: &InitArgs) -> Result<Exit> {
+pub(super) fn init(args: &InitArgs, registry: &Registry) -> Result<Exit> {
     let Some(from) = &args.from else {
         let list = |files: &[(&str, &str)]| {
             let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
@@ -54,7 +55,7 @@ pub(super) fn init(args: &InitArgs) -> Result<Exit> {
         return Ok(Exit::Pass);
     };
     if init_campaign::TEMPLATES.contains(&from.as_str()) {
-        return init_campaign::init(from, args.file.as_deref(), args.system.as_deref());
+        return init_campaign::init(from, args.file.as_deref(), args.system.as_deref(), registry);
     }
     if args.system.is_some() {
         return Err(Failure::Usage(

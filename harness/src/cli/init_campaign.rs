@@ -7,6 +7,7 @@ use crate::campaign::file::{CampaignFile, names_system};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::{output, rerun};
+use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `init` that select this module.
 pub(super) const TEMPLATES: [&str; 2] = ["campaign", "github"];
@@ -28,7 +29,12 @@ const ACTION: [(&str, &str); 2] = [
 ];
 
 /// Writes one of the [`TEMPLATES`]. A `file` that is an existing system file names the system.
-pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) -> Result<Exit> {
+pub(super) fn init(
+    template: &str,
+    file: Option<&Path>,
+    system: Option<&str>,
+    registry: &Registry,
+) -> Result<Exit> {
     let (system, file) = match (system, file) {
         (None, Some(path)) if path.is_file() && names_system(path) => {
             (Some(path.display().to_string()), None)
@@ -58,7 +64,7 @@ pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) ->
         )));
     };
     let (text, next) = if is_workflow {
-        CampaignFile::open(Path::new(&subject), None)?;
+        CampaignFile::open(Path::new(&subject), None, registry)?;
         for (name, text) in ACTION.into_iter().filter(|(name, _)| !Path::new(name).exists()) {
             create(Path::new(name), text).map_err(|error| Failure::not_writable(Path::new(name), &error))?;
             output::print(&format!("wrote {name}\n"));
@@ -75,7 +81,7 @@ pub(super) fn init(template: &str, file: Option<&Path>, system: Option<&str>) ->
                 .to_owned(),
         )
     } else {
-        let text = CampaignFile::text_for(&subject, path.parent().unwrap_or(Path::new("")), None)?;
+        let text = CampaignFile::text_for(&subject, path.parent().unwrap_or(Path::new("")), None, registry)?;
         let file = rerun::quoted(&path.to_string_lossy());
         (
             text,

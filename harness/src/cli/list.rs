@@ -8,10 +8,11 @@ use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::{MutantInfo, System, Venue};
 
 use crate::catalog;
-use crate::config::registry::registry;
 use crate::output::{self, Table};
 use crate::workload::Workload;
 use crate::workload::ops::OWN_RULE;
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// The arguments of `list`.
 #[derive(Args, Debug)]
@@ -36,15 +37,15 @@ enum What {
 }
 
 impl What {
-    fn listing(self) -> Listing {
+    fn listing(self, registry: &Registry) -> Listing {
         match self {
-            Self::Systems => all_systems(),
-            Self::Drivers => drivers(),
-            Self::ReadModes => read_modes(),
-            Self::Workloads => workloads(),
-            Self::Faults => faults(),
-            Self::Models => models(),
-            Self::Mutants => mutants(),
+            Self::Systems => all_systems(registry),
+            Self::Drivers => drivers(registry),
+            Self::ReadModes => read_modes(registry),
+            Self::Workloads => workloads(registry),
+            Self::Faults => faults(registry),
+            Self::Models => models(registry),
+            Self::Mutants => mutants(registry),
         }
     }
 }
@@ -56,28 +57,28 @@ struct Listing {
 }
 
 /// Prints the requested list, or an overview of the lists.
-pub(super) fn list(args: &ListArgs) {
+pub(super) fn list(args: &ListArgs, registry: &Registry) {
     output::print(&match (args.what, args.json) {
-        (Some(what), true) => what.listing().json(),
-        (Some(what), false) => what.listing().table(),
-        (None, true) => overview(usize::MAX).json(),
-        (None, false) => overview_text(output::width_to_read()),
+        (Some(what), true) => what.listing(registry).json(),
+        (Some(what), false) => what.listing(registry).table(),
+        (None, true) => overview(usize::MAX, registry).json(),
+        (None, false) => overview_text(output::width_to_read(), registry),
     });
 }
 
 /// How many characters of names the overview shows per category, so that it fits a screen of 80 by 24.
 const OVERVIEW_CHARS: usize = 105;
 
-fn overview_text(width: usize) -> String {
-    let table = overview(OVERVIEW_CHARS).render(width);
+fn overview_text(width: usize, registry: &Registry) -> String {
+    let table = overview(OVERVIEW_CHARS, registry).render(width);
     table + "\nRun `splitbrain list NAME` for all entries and their descriptions.\n"
 }
 
 /// Each list by its name, with the names in it up to a length of `chars_max`.
-fn overview(chars_max: usize) -> Listing {
+fn overview(chars_max: usize, registry: &Registry) -> Listing {
     let row_of = |what: &What| {
         let mut names: Vec<String> = Vec::new();
-        for row in what.listing().rows {
+        for row in what.listing(registry).rows {
             if !names.contains(&row[0]) {
                 names.push(row[0].clone());
             }
@@ -129,8 +130,8 @@ fn row(cells: &[&str]) -> Vec<String> {
     cells.iter().map(|cell| (*cell).to_owned()).collect()
 }
 
-fn drivers() -> Listing {
-    let rows = registry().drivers().iter().map(|driver| {
+fn drivers(registry: &Registry) -> Listing {
+    let rows = registry.drivers().iter().map(|driver| {
         let or_any = |names: Vec<&str>| {
             if names.is_empty() {
                 "any".to_owned()
@@ -151,8 +152,8 @@ fn drivers() -> Listing {
     }
 }
 
-fn all_systems() -> Listing {
-    let rows = registry()
+fn all_systems(registry: &Registry) -> Listing {
+    let rows = registry
         .systems()
         .iter()
         .map(|system| row(&[system.name(), system.summary()]))
@@ -163,13 +164,13 @@ fn all_systems() -> Listing {
     }
 }
 
-fn read_modes() -> Listing {
-    let modes = registry()
+fn read_modes(registry: &Registry) -> Listing {
+    let modes = registry
         .systems()
         .iter()
         .flat_map(|system| system.read_modes().iter().map(move |mode| (system, mode)));
     let rows = modes
-        .map(|(system, mode)| row(&[mode.name, system.name(), mode.claim, mode.how]))
+        .map(|(system, mode)| row(&[&mode.name, system.name(), &mode.claim, &mode.how]))
         .collect();
     Listing {
         columns: &["name", "system", "claim", "how"],
@@ -177,18 +178,19 @@ fn read_modes() -> Listing {
     }
 }
 
-fn workloads() -> Listing {
+fn workloads(registry: &Registry) -> Listing {
     let rate = |workload: &Workload| match workload.ops {
         None => "as fast as the system responds".to_owned(),
         Some(ops) => format!("{} ops/s", ops.rate),
     };
     let served_by = |workload: &Workload| {
-        let serves = |system: &&&'static dyn System| {
-            catalog::served(**system)
+        let serves = |system: &&TestedSystem| {
+            registry
+                .served(system)
                 .iter()
                 .any(|served| served.name == workload.name)
         };
-        let names: Vec<&str> = registry()
+        let names: Vec<&str> = registry
             .systems()
             .iter()
             .filter(serves)
@@ -196,7 +198,7 @@ fn workloads() -> Listing {
             .collect();
         names.join(", ")
     };
-    let rows = registry().workloads().iter().copied().map(|workload| {
+    let rows = registry.workloads().iter().copied().map(|workload| {
         row(&[
             workload.name,
             workload.about,
@@ -231,7 +233,7 @@ fn default_mix(workload: &Workload) -> String {
     parts.join("; ")
 }
 
-fn faults() -> Listing {
+fn faults(registry: &Registry) -> Listing {
     let variants = |kind: FaultKind| {
         // Some variants exist only in large clusters.
         kind.variants(usize::MAX)
@@ -241,7 +243,8 @@ fn faults() -> Listing {
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let rows = FaultKind::all()
+    let rows = registry
+        .fault_kinds()
         .into_iter()
         .map(|kind| row(&[kind.name(), kind.summary(), &variants(kind)]));
     Listing {
@@ -250,11 +253,11 @@ fn faults() -> Listing {
     }
 }
 
-fn models() -> Listing {
+fn models(registry: &Registry) -> Listing {
     let of_registers = Consistency::all().map(|model| row(&[model.name(), model.summary()]));
     let level = |level: Level| row(&[level.name(), &format!("transactions: {}", level.summary())]);
     let has_rule = |workload: &&Workload| workload.ops.is_some_and(|ops| ops.claims().contains(&OWN_RULE));
-    let with_rule: Vec<&str> = (registry().workloads().iter().copied().filter(has_rule))
+    let with_rule: Vec<&str> = (registry.workloads().iter().copied().filter(has_rule))
         .map(|workload| workload.name)
         .collect();
     let own_rule = row(&[
@@ -273,8 +276,8 @@ fn models() -> Listing {
     }
 }
 
-fn mutants() -> Listing {
-    let all = registry().systems().iter().flat_map(|system| {
+fn mutants(registry: &Registry) -> Listing {
+    let all = registry.systems().iter().flat_map(|system| {
         system
             .properties()
             .mutants
@@ -317,7 +320,7 @@ fn detecting_command(mutant: &MutantInfo) -> String {
 mod tests {
     #[test]
     fn the_overview_fits_one_screen() {
-        let text = super::overview_text(80);
+        let text = super::overview_text(80, &Registry::default());
         assert!(text.lines().count() < 24, "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     }

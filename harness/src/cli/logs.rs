@@ -16,6 +16,7 @@ use crate::report::redraw::read_results;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::history::read_nemesis;
 
 /// What `--around` shows before and after its time.
@@ -64,9 +65,12 @@ fn time_ns(text: &str) -> std::result::Result<u64, String> {
     Ok(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX))
 }
 
-pub(super) fn logs(args: &LogsArgs) -> Result<Exit> {
+pub(super) fn logs(args: &LogsArgs, registry: &Registry) -> Result<Exit> {
     let run = RunDirectory::open(&args.run)?;
-    let (test, results) = (Test::read(&run.test_json())?, read_results(&run).ok());
+    let (test, results) = (
+        splitbrain_runner::read_plan(&run, registry)?,
+        read_results(&run).ok(),
+    );
     let nemesis = if run.nemesis().exists() {
         read_nemesis(&run.nemesis())?
     } else {

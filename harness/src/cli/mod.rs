@@ -53,6 +53,7 @@ use crate::repro::{self, ReproOptions};
 use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
 use crate::{config, output, run};
+use splitbrain_runner::config::registry::Registry;
 
 /// Tests replicated systems: starts a cluster on this machine, injects faults, and checks the history of client operations
 /// for consistency violations.
@@ -223,7 +224,7 @@ enum Command {
 #[derive(Args, Debug)]
 struct HuntArgs {
     /// System to test: a name from `list systems`, or a system file [default: raft]
-    #[arg(value_name = "SYSTEM", conflicts_with = "system", add = crate::config::completion::system())]
+    #[arg(value_name = "SYSTEM", conflicts_with = "system")]
     named: Option<String>,
     #[command(flatten)]
     options: HuntOptions,
@@ -259,7 +260,7 @@ impl SimulateArgs {
 #[derive(Args, Debug)]
 struct RunArgs {
     /// Same as --system
-    #[arg(value_name = "SYSTEM", add = crate::config::completion::system())]
+    #[arg(value_name = "SYSTEM")]
     named: Option<String>,
     #[command(flatten)]
     options: TestOptions,
@@ -281,8 +282,8 @@ struct RunArgs {
 }
 
 /// Parses and executes the command line of this process, and returns its exit code.
-pub(crate) fn main() -> ExitCode {
-    complete::respond();
+pub(crate) fn main(registry: &Registry) -> ExitCode {
+    complete::respond(registry);
     let cli = match parse_check().map_or_else(parse, Ok) {
         Ok(cli) => cli,
         Err(mut error) => {
@@ -296,7 +297,7 @@ pub(crate) fn main() -> ExitCode {
             return Exit::Pass.into();
         }
     };
-    match dispatch(cli.command) {
+    match dispatch(cli.command, registry) {
         Ok(code) => code,
         Err(mut failure) => {
             if let Failure::Host { fix: Some(fix), .. } = &mut failure
@@ -336,34 +337,37 @@ fn parse_check() -> Option<Cli> {
     Some(Cli { command })
 }
 
-fn dispatch(command: Command) -> Result<ExitCode> {
+fn dispatch(command: Command, registry: &Registry) -> Result<ExitCode> {
     match command {
-        Command::Run(args) => run_command(*args),
-        Command::Hunt(args) => hunt::hunt(&args.options()).map(ExitCode::from),
-        Command::Compare(args) => compare::run_comparison(&args).map(ExitCode::from),
-        Command::Campaign(command) => campaign::campaign(&command).map(ExitCode::from),
-        Command::Check(args) => check::check(&args).map(ExitCode::from),
+        Command::Run(args) => run_command(*args, registry),
+        Command::Hunt(args) => hunt::hunt(&args.options(), registry).map(ExitCode::from),
+        Command::Compare(args) => compare::run_comparison(&args, registry).map(ExitCode::from),
+        Command::Campaign(command) => campaign::campaign(&command, registry).map(ExitCode::from),
+        Command::Check(mut args) => {
+            args.by.find_model(registry)?;
+            check::check(&args, registry).map(ExitCode::from)
+        }
         Command::Export(args) => export::export(&args).map(ExitCode::from),
-        Command::Repro(options) => repro::repro(&options).map(ExitCode::from),
-        Command::Shrink(options) => shrink::shrink(&options).map(ExitCode::from),
-        Command::Bisect(options) => bisect::bisect(&options).map(ExitCode::from),
-        Command::Report(args) => report::report(&args).map(ExitCode::from),
-        Command::Logs(args) => logs::logs(&args).map(ExitCode::from),
+        Command::Repro(options) => repro::repro(&options, registry).map(ExitCode::from),
+        Command::Shrink(options) => shrink::shrink(&options, registry).map(ExitCode::from),
+        Command::Bisect(options) => bisect::bisect(&options, registry).map(ExitCode::from),
+        Command::Report(args) => report::report(&args, registry).map(ExitCode::from),
+        Command::Logs(args) => logs::logs(&args, registry).map(ExitCode::from),
         Command::Serve(args) => serve::serve(&args).map(ExitCode::from),
         Command::Gc(args) => gc::gc(&args).map(ExitCode::from),
         Command::Heal { run, allow_external } => {
-            splitbrain_runner::heal(&run, allow_external).map(ExitCode::from)
+            splitbrain_runner::heal(&run, allow_external, registry).map(ExitCode::from)
         }
-        Command::Simulate(args) => simulate::simulate(&args.options()).map(ExitCode::from),
-        Command::KnownBugs(options) => known_bugs::known_bugs(&options).map(ExitCode::from),
-        Command::Mutants(options) => mutants::mutants(&options).map(ExitCode::from),
-        Command::Init(args) => init::init(&args).map(ExitCode::from),
+        Command::Simulate(args) => simulate::simulate(&args.options(), registry).map(ExitCode::from),
+        Command::KnownBugs(options) => known_bugs::known_bugs(&options, registry).map(ExitCode::from),
+        Command::Mutants(options) => mutants::mutants(&options, registry).map(ExitCode::from),
+        Command::Init(args) => init::init(&args, registry).map(ExitCode::from),
         Command::Compose(args) => compose::show(&args).map(ExitCode::from),
-        Command::Doctor(args) => doctor::doctor(args),
+        Command::Doctor(args) => doctor::doctor(args, registry),
         Command::Supervise { dir } => Ok(splitbrain_runner::supervise(&dir)),
-        Command::Resume { handover, dir } => run::resume(&handover, &dir).map(ExitCode::from),
+        Command::Resume { handover, dir } => run::resume(&handover, &dir, registry).map(ExitCode::from),
         Command::List(args) => {
-            list::list(&args);
+            list::list(&args, registry);
             Ok(Exit::Pass.into())
         }
         Command::Completions { shell } => {
@@ -380,11 +384,11 @@ fn dispatch(command: Command) -> Result<ExitCode> {
         }
         Command::Unpack(args) => unpack::unpack(&args).map(ExitCode::from),
         Command::Node(args) => Ok(splitbrain_node::main(&args)),
-        Command::Maelstrom(command) => maelstrom::maelstrom(&command),
+        Command::Maelstrom(command) => maelstrom::maelstrom(&command, registry),
     }
 }
 
-fn run_command(args: RunArgs) -> Result<ExitCode> {
+fn run_command(args: RunArgs, registry: &Registry) -> Result<ExitCode> {
     let mut options = args.options.with_literal_commas();
     if let Some(system) = args.named {
         let of_variable = std::env::var("SPLITBRAIN_SYSTEM").ok();
@@ -403,11 +407,7 @@ fn run_command(args: RunArgs) -> Result<ExitCode> {
     if let Some(path) = &args.config {
         options = options.or(TestOptions::from_file(path)?);
     }
-    let has_default_stop = options.stop_on_violation.is_none();
-    let mut test = config::configure(options)?;
-    if has_default_stop {
-        test.stop_when_decided();
-    }
+    let test = config::configure(options, registry)?;
     run::run(&test, args.json, args.junit.as_deref())
 }
 

@@ -15,6 +15,7 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
+use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `report`.
 #[derive(Args, Debug)]
@@ -27,14 +28,14 @@ pub(super) struct ReportArgs {
 }
 
 /// Renders `report.html` and the plots from the run's directory. A run without results is assessed first.
-pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
+pub(super) fn report(args: &ReportArgs, registry: &Registry) -> Result<Exit> {
     if args.bug {
         let run = RunDirectory::open(&args.run)?;
-        output::print(&format!("{}\n", bug_report::write(&run)?.display()));
+        output::print(&format!("{}\n", bug_report::write(&run, registry)?.display()));
         // Scripts read the standard output as one path.
         output::note(&format!(
             "note: attach {}",
-            bug_report::archive::write(&run)?.display()
+            bug_report::archive::write(&run, registry)?.display()
         ));
         return Ok(Exit::Pass);
     }
@@ -55,7 +56,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit> {
         return Ok(Exit::Pass);
     }
     let directory = RunDirectory::open(&args.run)?;
-    stored::report(&directory)?;
+    stored::report(&directory, registry)?;
     output::print(&format!("{}\n", directory.report().display()));
     Ok(Exit::Pass)
 }

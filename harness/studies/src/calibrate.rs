@@ -6,6 +6,7 @@ use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::RunResults;
 
 use crate::units::Span;
+use std::collections::BTreeSet;
 
 /// A system that fails over faster than this spends its time working and not waiting, so acceleration gains little.
 pub(crate) const SLOW_FAILOVER: Duration = Duration::from_secs(3);
@@ -34,6 +35,9 @@ pub(crate) fn schedule(variant: FaultSpec, wait: Duration, attempt: u64) -> Sche
         alone: false,
         nodes: Vec::new(),
         seed: 0,
+        inject_after: BTreeSet::new(),
+        heal_after: BTreeSet::new(),
+        is_optional: false,
     };
     Schedule {
         events: (0..).zip(starts_ms).map(fault).collect(),

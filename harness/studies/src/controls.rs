@@ -18,6 +18,7 @@ use crate::output::{self, paragraph};
 use crate::run::diagnosis;
 use crate::test_file::Test;
 use crate::workload::{Model, Weights};
+use splitbrain_runner::config::registry::Registry;
 
 /// A queue that is almost empty would lose nothing in a rollback.
 const GROWING_QUEUE: Weights = Weights {
@@ -54,18 +55,18 @@ struct Finding {
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn run_controls(options: &TestOptions, json: bool) -> Result<Exit> {
-    let system = config::catalog::system(options.system.as_deref().unwrap_or_default())?;
-    if config::external::spec(system).is_some() {
+pub fn run_controls(options: &TestOptions, json: bool, registry: &Registry) -> Result<Exit> {
+    let system = registry.system(options.system.as_deref().unwrap_or_default())?;
+    if config::external::spec(&system).is_some() {
         let reason = "it replaces the data of every node, and keeps them all down";
-        return Err(config::external::needs_sandbox("--controls", reason, system));
+        return Err(config::external::needs_sandbox("--controls", reason, &system));
     }
     let store = std::env::temp_dir().join(format!("splitbrain-controls-{}", config::draw_seed()));
     let mut findings = Vec::new();
-    for test in diagnosis::workload_tests(options, &store)? {
-        let baseline = execute(None, &test, options, &store)?;
+    for test in diagnosis::workload_tests(options, &store, registry)? {
+        let baseline = execute(None, &test, options, &store, registry)?;
         for control in [Control::Rollback, Control::Outage] {
-            let finding = apply(control, &test, options, &store, &baseline)?;
+            let finding = apply(control, &test, options, &store, &baseline, registry)?;
             if !json {
                 output::print(&finding.text(output::width()));
             }
@@ -102,26 +103,33 @@ fn workload(test: &Test) -> &str {
     if test.is_driverless() {
         SUITE
     } else {
-        &test.workload
+        &test.load.workload
     }
 }
 
 /// Runs the test with a control, or for as long on a healthy cluster.
-fn execute(control: Option<Control>, test: &Test, options: &TestOptions, store: &Path) -> Result<Stored> {
+fn execute(
+    control: Option<Control>,
+    test: &Test,
+    options: &TestOptions,
+    store: &Path,
+    registry: &Registry,
+) -> Result<Stored> {
     let model = test.ops().filter(|_| !test.is_driverless()).map(|ops| ops.model);
     let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
     let options = TestOptions {
         mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
-        workload: (!test.is_driverless()).then(|| test.workload.clone()),
+        workload: (!test.is_driverless()).then(|| test.load.workload.clone()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
         store: Some(store.to_owned()),
         control,
         ..options.clone()
     };
-    let mut resolved = config::configure(options)?;
-    // The command then selects the default read modes again.
-    resolved.has_all_read_modes = true;
-    let mut command = test_command(&resolved)?;
+    let resolved = config::configure(options, registry)?;
+    let mut command = test_command(&TestOptions {
+        read_mode: Vec::new(),
+        ..resolved.options.clone()
+    })?;
     let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
     run_alone(&mut command, &format!("the {run} of {}", workload(test)))
 }
@@ -132,6 +140,7 @@ fn apply(
     options: &TestOptions,
     store: &Path,
     baseline: &Stored,
+    registry: &Registry,
 ) -> Result<Finding> {
     let finding = |result, reason: &str, run| Finding {
         workload: workload(test).to_owned(),
@@ -156,7 +165,7 @@ fn apply(
     }
     let Stored {
         results, directory, ..
-    } = execute(Some(control), test, options, store)?;
+    } = execute(Some(control), test, options, store, registry)?;
     let (mut reaction, mut reason) = reaction(control, &results, &baseline.results);
     let exempt = test.exempt_groups().join(", ");
     if (control, reaction) == (Control::Rollback, Reaction::Missed) && !exempt.is_empty() {

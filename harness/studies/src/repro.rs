@@ -16,6 +16,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use crate::assess::stored;
 use crate::config;
+use crate::config::options::TestOptions;
 use crate::executor::retention::results_in;
 use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
@@ -28,6 +29,8 @@ use crate::schedule_file;
 use crate::shrink::{has_same_error, is_reproduced};
 use crate::store::RunDirectory;
 use crate::test_file::Test;
+use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_runner::config::registry::Registry;
 
 /// What to run again.
 #[derive(Args, Debug)]
@@ -115,27 +118,27 @@ struct Found {
 ///
 /// # Errors
 /// If it is no run, or cannot be run here.
-pub fn repro(options: &ReproOptions) -> Result<Exit> {
+pub fn repro(options: &ReproOptions, registry: &Registry) -> Result<Exit> {
     if options.times == 0 {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
     let folder = RunDirectory::open(&options.run)?;
     // Only `--same-nodes` needs a derived file, and the run may be read-only.
     let was = match options.same_nodes {
-        true => stored::completed(&folder)?,
-        false => stored::results(&folder)?,
+        true => stored::completed(&folder, registry)?,
+        false => stored::results(&folder, registry)?,
     };
-    let mut test = Test::read(&folder.test_json())?;
+    let mut test = splitbrain_runner::read_plan(&folder, registry)?;
     crate::system_files::restore(
         &mut test,
         &folder,
         options.store.as_deref().unwrap_or(folder.path()),
     )?;
-    let test = again(test, &folder, options)?;
-    note_upgrade_file(&test);
+    let (_, again) = again(test, &folder, options)?;
+    note_upgrade_file(&again);
     let mut found = Found {
         run: options.run.clone(),
-        command: rerun::command(&test, test.has_all_read_modes),
+        command: again.command(),
         assessment: Assessment::default(),
         times: options.times,
         violations: 0,
@@ -152,7 +155,7 @@ pub fn repro(options: &ReproOptions) -> Result<Exit> {
     for number in 1..=options.times {
         let Stored {
             results, directory, ..
-        } = run_alone(&mut test_command(&test)?, "the run")?;
+        } = run_alone(&mut test_command(&again)?, "the run")?;
         merged.add(&results, &directory);
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
@@ -226,8 +229,8 @@ fn text(found: &Found) -> String {
     )
 }
 
-/// The test that `repro RUN --store STORE` runs. Its system file and its schedule are written to that store.
-pub(crate) fn replay(run: &RunDirectory, store: &Path) -> Result<Test> {
+/// The plan of a run, and the options with which `repro RUN --store STORE` repeats it. Its system file and its schedule are written to that store.
+pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> Result<(Test, TestOptions)> {
     let options = ReproOptions {
         run: run.path().to_owned(),
         times: 1,
@@ -236,52 +239,51 @@ pub(crate) fn replay(run: &RunDirectory, store: &Path) -> Result<Test> {
         store: Some(store.to_owned()),
         json: false,
     };
-    again(Test::read(&run.test_json())?, run, &options)
+    again(splitbrain_runner::read_plan(&run, registry)?, run, &options)
 }
 
-/// The test of a stored run as it is run again.
-fn again(mut test: Test, folder: &RunDirectory, options: &ReproOptions) -> Result<Test> {
-    test.store = options
+/// The plan of a stored run with a copy of its system file, and the options that repeat it.
+fn again(mut test: Test, directory: &RunDirectory, options: &ReproOptions) -> Result<(Test, TestOptions)> {
+    let store = options
         .store
         .clone()
-        .unwrap_or_else(|| folder.path().join("repro"));
-    "repro".clone_into(&mut test.name);
-    test.speed = options.speed.unwrap_or(test.speed);
-    if let Some(target) = &mut test.upgrade_to
+        .unwrap_or_else(|| directory.path().join("repro"));
+    crate::system_files::keep_system(&mut test, &store)?;
+    let mut again = if options.same_nodes {
+        if !directory.schedule().is_file() {
+            return Err(Failure::Input(format!(
+                "{} has no schedule.toml: the run had no faults; omit --same-nodes",
+                directory.path().display()
+            )));
+        }
+        test.options_for_schedule(Some(directory.schedule()))
+    } else if test.options.schedule.is_some() || draws_others(&test) {
+        // The file that its faults came from may have changed or gone since; and another version draws others from a seed.
+        let (path, text) = (
+            store.join("faults.toml"),
+            schedule_file::to_toml(&test.faults.schedule, &[], test.first_node()),
+        );
+        fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
+        RunDirectory::write(&path, text.as_bytes())?;
+        test.options_for_schedule(Some(path))
+    } else {
+        test.options.clone()
+    };
+    (again.store, again.name) = (Some(store), Some("repro".to_owned()));
+    again.speed = options.speed.or(again.speed);
+    if let Some(target) = &mut again.upgrade_to
         && let Some(file) = relative_fallback(Path::new(target.as_str()), Path::is_file)
     {
         let file = format!("./{}", file.display());
         output::note_once(&format!("note: {target} does not exist; upgrading to {file}"));
         *target = file;
     }
-    let store = test.store.clone();
-    crate::system_files::keep_system(&mut test, &store)?;
-    if options.same_nodes {
-        if !folder.schedule().is_file() {
-            return Err(Failure::Input(format!(
-                "{} has no schedule.toml: the run had no faults; omit --same-nodes",
-                folder.path().display()
-            )));
-        }
-        test.schedule_file = Some(folder.schedule());
-        test.forget_how_faults_were_drawn();
-    } else if test.schedule_file.is_some() || draws_others(&test) {
-        // The file that its faults came from may have changed or gone since; and another version draws others from a seed.
-        let path = test.store.join("faults.toml");
-        fs::create_dir_all(&test.store).map_err(|error| Failure::not_writable(&test.store, &error))?;
-        RunDirectory::write(
-            &path,
-            schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
-        )?;
-        test.schedule_file = Some(path);
-        test.forget_how_faults_were_drawn();
-    }
-    Ok(test)
+    Ok((test, again))
 }
 
 /// Reports that a repetition uses the current second system file, because a run stores only its path.
-pub(crate) fn note_upgrade_file(test: &Test) {
-    if let Some(target) = &test.upgrade_to
+pub(crate) fn note_upgrade_file(options: &TestOptions) {
+    if let Some(target) = &options.upgrade_to
         && crate::catalog::names_a_file(target)
         && Path::new(target).is_file()
     {
@@ -305,7 +307,8 @@ fn relative_fallback(path: &Path, exists: impl Fn(&Path) -> bool) -> Option<&Pat
 
 /// Whether the seed of a test would draw other faults now than it did then.
 fn draws_others(test: &Test) -> bool {
-    !config::drawn(test).is_ok_and(|drawn| drawn.events == test.schedule.events)
+    let faults = |schedule: Schedule| schedule.without_waits().events;
+    !config::drawn(test).is_ok_and(|drawn| faults(drawn) == faults(test.faults.schedule.clone()))
 }
 
 /// Whether a claim that was broken then is broken now.
@@ -340,31 +343,38 @@ mod tests {
             store: None,
             json: false,
         };
-        let again = again(
-            Test::read(&folder.path().join("test.json")).unwrap(),
+        let (test, again) = again(
+            Test::read(&folder.path().join("test.json"), &Registry::default()).unwrap(),
             &RunDirectory::open(folder.path()).unwrap(),
             &options,
         )
         .unwrap();
-        let file = again.schedule_file.as_ref();
+        let file = again.schedule.as_ref();
         let read = file.map(|file| {
-            schedule_file::read(file, (again.nodes.len(), 1), again.time_limit, again.seed).unwrap()
+            schedule_file::read(
+                file,
+                (test.cluster.nodes.len(), 1),
+                again.time_limit.unwrap(),
+                test.seed,
+            )
+            .unwrap()
         });
-        (read, rerun::command(&again, true).contains(" --nemesis "))
+        (read, again.command().contains(" --nemesis "))
     }
 
     #[test]
     fn a_run_that_another_version_has_kept_meets_its_own_faults_again() {
         let line = "splitbrain run --nemesis partition,kill --timing targeted --seed 5";
-        let mut test = config::configure(TestOptions::from_command(line).unwrap()).unwrap();
+        let test = config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(faults_again(&test), (None, true));
         // An older one did not say that they wait for the load. They are the same faults.
-        test.schedule.waits_for_load = false;
+        let test = crate::samples::edited(&test, |json| json["schedule"]["waits_for_load"] = false.into());
         assert_eq!(faults_again(&test), (None, true));
-        for fault in &mut test.schedule.events {
-            fault.stop_ms -= 1;
-        }
-        assert_eq!(faults_again(&test), (Some(test.schedule), false));
+        let test = crate::samples::edited(&test, |json| {
+            let stop_ms = &mut json["schedule"]["events"][0]["stop_ms"];
+            *stop_ms = (stop_ms.as_u64().unwrap() - 1).into();
+        });
+        assert_eq!(faults_again(&test), (Some(test.faults.schedule.clone()), false));
     }
 
     #[test]

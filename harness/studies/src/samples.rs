@@ -103,3 +103,17 @@ pub(crate) fn as_released(results: &RunResults) -> RunResults {
     .unwrap();
     RunResults::from_json(&stored).unwrap()
 }
+
+/// The plan that a stored run has after its `test.json` was edited.
+pub(crate) fn edited(
+    test: &crate::test_file::Test,
+    edit: impl FnOnce(&mut serde_json::Value),
+) -> crate::test_file::Test {
+    let (mut json, file) = (
+        serde_json::to_value(&**test).unwrap(),
+        tempfile::NamedTempFile::new().unwrap(),
+    );
+    edit(&mut json);
+    std::fs::write(&file, json.to_string()).unwrap();
+    crate::test_file::Test::read(file.path(), test.registry()).unwrap()
+}

@@ -10,6 +10,7 @@ use splitbrain_runner::config::options::TestOptions;
 
 use crate::compatibility::unpack_archive;
 use crate::support::{Workspace, repository};
+use splitbrain_runner::config::registry::Registry;
 
 /// The fields of `test.json` that depend on the host or the time, or that other fields determine.
 const OMITTED: [&str; 6] = [
@@ -23,7 +24,7 @@ const OMITTED: [&str; 6] = [
 
 fn resolve(line: &str) -> Result<Map<String, Value>, String> {
     let options = TestOptions::from_command(&format!("splitbrain run --seed 1 --system {line}")).unwrap();
-    let test = configure(options).map_err(|error| error.to_string())?;
+    let test = configure(options, &Registry::default()).map_err(|error| error.to_string())?;
     let mut fields: Map<String, Value> = serde_json::from_str(&test.to_json()).unwrap();
     fields.retain(|name, _| !OMITTED.contains(&name.as_str()));
     let modes = fields["read_modes"].as_array().unwrap().iter();

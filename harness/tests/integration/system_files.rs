@@ -5,6 +5,7 @@ use splitbrain_runner::config::catalog;
 use splitbrain_systems::{CATALOG, STARTERS, SystemSpec};
 
 use crate::support::{Workspace, assert_contains};
+use splitbrain_runner::config::registry::Registry;
 
 const FILE: &str = r#"name = "mine"
 options.down_after = 5
@@ -139,9 +140,11 @@ fn init_writes_a_valid_file_for_every_driver_and_catalog_system() {
         if !workspace.path(&file).exists() {
             workspace.expect(&format!("init {name} {file}"), 0);
         }
-        let system = catalog::system(workspace.path(&file).to_str().unwrap()).unwrap();
+        let system = Registry::default()
+            .system(workspace.path(&file).to_str().unwrap())
+            .unwrap();
         // A stored copy describes the same system.
-        let stored = system.spec().unwrap();
+        let stored = system.spec();
         assert_eq!(&SystemSpec::parse(&stored.to_toml()).unwrap(), stored);
         assert!(workspace.path(&format!("{name}/system.schema.json")).exists());
     }
@@ -168,11 +171,11 @@ fn catalog_files_are_short_and_listed() {
         );
         assert_contains(&listed, &[&format!("\"{name}\"")]);
     }
-    let versioned = catalog::system("mongodb@8.0.23").unwrap();
-    let stored = SystemSpec::parse(&versioned.spec().unwrap().to_toml()).unwrap();
+    let versioned = Registry::default().system("mongodb@8.0.23").unwrap();
+    let stored = SystemSpec::parse(&versioned.spec().to_toml()).unwrap();
     assert_eq!(
         (versioned.name(), &*stored.install.unwrap().version),
         ("mongodb@8.0.23", "8.0.23")
     );
-    assert!(catalog::system("mongodb@--help").is_err());
+    assert!(Registry::default().system("mongodb@--help").is_err());
 }

@@ -20,8 +20,6 @@ pub struct Held<'a> {
     pub nodes: &'a [Node],
     /// When it took effect, in nanoseconds on the caller's clock.
     pub start_ns: u64,
-    /// How long the next step has been postponed.
-    pub overtime: Duration,
 }
 
 /// The start or the end of a fault, which is due.
@@ -68,7 +66,7 @@ impl Conductor<'_> {
         (action, index): (Action, usize),
         decide: &mut dyn FnMut(Step<'_>) -> Hold,
     ) -> Result<Hold, ConductError> {
-        let (is_start, began_ns) = (matches!(action, Action::Start), (self.clock)());
+        let (is_start, began_ns) = (matches!(action, Action::Start), self.clock.now_ns());
         let mut now_ns = began_ns;
         loop {
             let waited = Duration::from_nanos(now_ns - began_ns);
@@ -77,7 +75,6 @@ impl Conductor<'_> {
                     event: part.event,
                     nodes: &part.nodes,
                     start_ns,
-                    overtime: waited,
                 }),
                 _ => None,
             });
@@ -107,7 +104,7 @@ impl Conductor<'_> {
             if self.wait_until(now_ns + POLL_NS)? {
                 return Ok(Hold::Keep);
             }
-            now_ns = (self.clock)();
+            now_ns = self.clock.now_ns();
         }
     }
 

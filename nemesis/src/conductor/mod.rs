@@ -10,6 +10,7 @@
 //! A fault that needs the cluster's agreement, such as a membership change, starts and ends asynchronously
 //! (`settle.rs`). The schedule does not wait for it, because another active fault may be what blocks it.
 
+mod clock;
 mod hold;
 mod selection;
 mod settle;
@@ -19,6 +20,7 @@ mod triggers;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+pub use clock::Clock;
 pub use hold::{Held, Hold, Step};
 pub use stop::StopRequest;
 
@@ -136,7 +138,7 @@ pub enum ConductError {
 pub fn conduct(
     schedule: &Schedule,
     arena: Arena<'_>,
-    clock: &dyn Fn() -> u64,
+    clock: &dyn Clock,
     origin_ns: u64,
     stop: &StopRequest,
     sink: &mut dyn FnMut(Event),
@@ -165,7 +167,7 @@ pub fn conduct(
         sink,
         parts,
         deaths: Vec::new(),
-        watched: None,
+        watched_ns: None,
         previous: Some(Vec::new()),
         healed_by_ms: 0,
         upcoming: None,
@@ -252,14 +254,14 @@ struct Part<'a> {
 
 struct Conductor<'a> {
     arena: Arena<'a>,
-    clock: &'a dyn Fn() -> u64,
+    clock: &'a dyn Clock,
     origin_ns: u64,
     stop: &'a StopRequest,
     sink: &'a mut dyn FnMut(Event),
     parts: Vec<Part<'a>>,
     deaths: Vec<UnexpectedExit>,
     /// When the nodes were last polled.
-    watched: Option<Instant>,
+    watched_ns: Option<u64>,
     /// The nodes of the fault that was due last; `None` if it was skipped.
     previous: Option<Vec<Node>>,
     /// Selectors take the faults that stop by this time of the schedule as healed.
@@ -363,7 +365,7 @@ impl<'a> Conductor<'a> {
             return None;
         };
         let half_ns = start_ns.saturating_add(least_ns(event));
-        (event.variant.kind() != FaultKind::Membership && (self.clock)() < half_ns).then_some(half_ns)
+        (event.variant.kind() != FaultKind::Membership && self.clock.now_ns() < half_ns).then_some(half_ns)
     }
 
     fn agenda(&self) -> Vec<(u64, Action, usize)> {
@@ -379,8 +381,12 @@ impl<'a> Conductor<'a> {
     /// Watches the nodes meanwhile. Returns whether a stop was requested.
     fn wait_until(&mut self, deadline_ns: u64) -> Result<bool, ConductError> {
         loop {
-            if self.watched.is_none_or(|at| at.elapsed() >= WATCH_INTERVAL) {
-                self.watched = Some(Instant::now());
+            let now_ns = self.clock.now_ns();
+            if self
+                .watched_ns
+                .is_none_or(|at_ns| Duration::from_nanos(now_ns - at_ns) >= WATCH_INTERVAL)
+            {
+                self.watched_ns = Some(now_ns);
                 self.note_deaths()?;
                 self.keep_up()?;
                 self.settle()?;
@@ -389,8 +395,8 @@ impl<'a> Conductor<'a> {
                 true => WATCH_CLOSELY_INTERVAL,
                 false => WATCH_INTERVAL,
             };
-            let left = Duration::from_nanos(deadline_ns.saturating_sub((self.clock)()));
-            if self.stop.wait(left.min(interval)) {
+            let left = Duration::from_nanos(deadline_ns.saturating_sub(self.clock.now_ns()));
+            if self.clock.wait(left.min(interval), self.stop) {
                 return Ok(true);
             }
             if left <= interval {
@@ -401,7 +407,7 @@ impl<'a> Conductor<'a> {
 
     /// Makes a fault wait for its moment, for at most half of its duration.
     fn arm(&mut self, index: usize) {
-        let now_ns = (self.clock)();
+        let now_ns = self.clock.now_ns();
         let Part { event, state, .. } = &mut self.parts[index];
         *state = PartState::Armed {
             since: Instant::now(),
@@ -422,7 +428,7 @@ impl<'a> Conductor<'a> {
             };
             match self.arena.moments.seen(when, since) {
                 Some(seen) => *moment = Some(format!("injected when {seen}")),
-                None if (self.clock)() < deadline_ns => {
+                None if self.clock.now_ns() < deadline_ns => {
                     waits = true;
                     continue;
                 }
@@ -463,7 +469,7 @@ impl<'a> Conductor<'a> {
             } else if !self.deaths.contains(&death) {
                 self.deaths.push(death.clone());
                 (self.sink)(Event::Died {
-                    time_ns: (self.clock)(),
+                    time_ns: self.clock.now_ns(),
                     death,
                 });
             }

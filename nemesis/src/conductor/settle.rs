@@ -56,7 +56,7 @@ impl Conductor<'_> {
         let cut_off = self.cut_off();
         let part = &mut self.parts[index];
         part.state = PartState::Broken;
-        let start_asked_ns = (self.clock)();
+        let start_asked_ns = self.clock.now_ns();
         let arena = Arena {
             cut_off: &cut_off,
             ..self.arena
@@ -97,7 +97,7 @@ impl Conductor<'_> {
         {
             self.arm_trigger(trigger)?;
         }
-        let (part, stop_asked_ns) = (&mut self.parts[index], (self.clock)());
+        let (part, stop_asked_ns) = (&mut self.parts[index], self.clock.now_ns());
         part.fault
             .stop(self.arena)
             .map_err(failed("stopping", part.event))?;
@@ -131,7 +131,7 @@ impl Conductor<'_> {
         } = &self.parts[index];
         match *state {
             PartState::InForce { start_ns }
-                if *overdue && (self.clock)() >= start_ns.saturating_add(least_ns(event)) =>
+                if *overdue && self.clock.now_ns() >= start_ns.saturating_add(least_ns(event)) =>
             {
                 self.stop_fault(index)
             }
@@ -142,7 +142,10 @@ impl Conductor<'_> {
     /// Waits, after the end of the schedule, until every fault is healed. Returns whether a stop was requested.
     pub(super) fn wait_until_settled(&mut self) -> Result<bool, ConductError> {
         while self.parts.iter().any(|part| part.state != PartState::Healed) {
-            let soon_ns = (self.clock)().saturating_add(WATCH_INTERVAL.as_nanos() as u64);
+            let soon_ns = self
+                .clock
+                .now_ns()
+                .saturating_add(WATCH_INTERVAL.as_nanos() as u64);
             if self.wait_until(soon_ns)? {
                 return Ok(true);
             }
@@ -192,7 +195,7 @@ impl Conductor<'_> {
 
     /// Marks a fault as active, and reports that.
     pub(super) fn tell_start(&mut self, index: usize, start_asked_ns: u64) {
-        let start_ns = (self.clock)();
+        let start_ns = self.clock.now_ns();
         let part = &mut self.parts[index];
         part.state = PartState::InForce { start_ns };
         (self.sink)(Event::Started {
@@ -207,7 +210,7 @@ impl Conductor<'_> {
 
     /// Reports that a stopped fault is healed or has timed out, even if no evidence can be collected.
     fn tell_stop(&mut self, index: usize) -> Result<(), ConductError> {
-        let stop_ns = (self.clock)();
+        let stop_ns = self.clock.now_ns();
         let part = &mut self.parts[index];
         let PartState::Going {
             start_ns,

@@ -66,7 +66,7 @@ impl<'a> Conductor<'a> {
             for follower in self.armed.iter_mut().flatten() {
                 follower.poll(events).map_err(ConductError::Log)?;
             }
-            let left = Duration::from_nanos(deadline_ns.saturating_sub((self.clock)()));
+            let left = Duration::from_nanos(deadline_ns.saturating_sub(self.clock.now_ns()));
             let polls = self.wants_roles || trigger.event == EventKind::Log;
             if let Some(fired) = events.wait(left.min(if polls { real(POLL) } else { WATCH_INTERVAL })) {
                 break Awaited::Fired(Some(fired));
@@ -83,7 +83,7 @@ impl<'a> Conductor<'a> {
         };
         (self.armed, self.wants_roles) = (None, false);
         if let (Awaited::Fired(_), Some(ms)) = (&awaited, trigger.hold_ms)
-            && self.stop.wait(Duration::from_millis(ms))
+            && self.clock.wait(Duration::from_millis(ms), self.stop)
         {
             return Ok(Awaited::Interrupted);
         }
@@ -122,11 +122,11 @@ impl<'a> Conductor<'a> {
                     .selection()
                     .select_target(self.parts[index].event, trigger, &[])
                     .is_none()
-                && (self.clock)() < deadline_ns;
+                && self.clock.now_ns() < deadline_ns;
             if !self.wants_roles {
                 return Ok(false);
             }
-            if self.wait_until((self.clock)() + POLL.as_nanos() as u64)? {
+            if self.wait_until(self.clock.now_ns() + POLL.as_nanos() as u64)? {
                 return Ok(true);
             }
         }
@@ -134,7 +134,9 @@ impl<'a> Conductor<'a> {
 
     /// The deadline of a trigger that is due now.
     fn deadline_ns(&self, trigger: &Trigger) -> u64 {
-        (self.clock)().saturating_add(trigger.wait_ms().saturating_mul(1_000_000))
+        self.clock
+            .now_ns()
+            .saturating_add(trigger.wait_ms().saturating_mul(1_000_000))
     }
 
     /// Injects a fault at its trigger, or skips it if that does not fire. Returns whether the schedule must end.
@@ -222,6 +224,6 @@ impl<'a> Conductor<'a> {
 
     /// Makes this the current time of the schedule.
     fn resume_at(&mut self, time_ms: u64) {
-        self.origin_ns += (self.clock)().saturating_sub(self.time_ns(time_ms));
+        self.origin_ns += self.clock.now_ns().saturating_sub(self.time_ns(time_ms));
     }
 }

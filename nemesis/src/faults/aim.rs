@@ -241,6 +241,7 @@ pub(super) fn instead_of_leader(targets: &[Node], done: &str) -> String {
 #[cfg(test)]
 mod tests {
     use crate::schedule::FaultKind;
+    use std::collections::BTreeSet;
     use std::sync::atomic::{AtomicU32, Ordering};
 
     use super::*;
@@ -299,6 +300,9 @@ mod tests {
                 alone: false,
                 nodes: Vec::new(),
                 seed: 0,
+                inject_after: BTreeSet::new(),
+                heal_after: BTreeSet::new(),
+                is_optional: false,
             })
         };
         assert_eq!(timeout(2_200), Duration::from_millis(600));

@@ -362,6 +362,7 @@ pub(super) fn probe<'a>(
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use std::collections::BTreeSet;
 
     use super::*;
     use crate::schedule::FaultKind;
@@ -386,7 +387,7 @@ mod tests {
                     alone: false,
                     nodes: Vec::new(),
                     seed,
-                };
+                inject_after: BTreeSet::new(), heal_after: BTreeSet::new(), is_optional: false,};
                 let grudge = scheduled.drawn_grudge(&nodes, &primaries);
                 prop_assert_eq!(scheduled.grudge(&nodes, &grudge.affected_nodes(&nodes)), grudge.clone());
                 // This also holds if the fault was redirected because its targets were not members.

@@ -12,6 +12,7 @@ use rand_chacha::rand_core::Rng as _;
 use super::generate::finish;
 use super::{FaultKind, FaultSpec, Moment, Schedule, ScheduledFault};
 use crate::rng;
+use std::collections::BTreeSet;
 
 /// The random stream for bursts, distinct from those of fault types, timelines and rounds.
 const STREAM: u64 = 1 << 25;
@@ -135,6 +136,9 @@ impl Bursts<'_> {
             alone: variant.leaves_alone() && rng::below(3, rng) > 0,
             nodes: Vec::new(),
             seed: rng.next_u64(),
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::OnceLock;
 
 use crate::faults::{Aim, Fault};
 use crate::host_feature::HostFeature;
@@ -30,21 +29,7 @@ pub struct CustomFault {
     pub build: fn(Aim) -> Box<dyn Fault>,
 }
 
-/// Schedules name their faults, so deserializing one needs the faults of the process.
-static INSTALLED: OnceLock<Vec<&'static CustomFault>> = OnceLock::new();
-
 impl CustomFault {
-    /// Registers these faults under their names, which must be unique. Returns `false` if faults were already
-    /// registered.
-    #[must_use]
-    pub fn install(faults: Vec<&'static Self>) -> bool {
-        INSTALLED.set(faults).is_ok()
-    }
-
-    pub(super) fn installed() -> &'static [&'static Self] {
-        INSTALLED.get().map_or(&[], Vec::as_slice)
-    }
-
     /// Its random stream: the FNV-1a hash of its name, above the streams of the built-in faults.
     pub(super) fn stream(&self) -> u64 {
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);

@@ -203,6 +203,9 @@ pub(super) fn draw_fault(
         alone: variant.leaves_alone(),
         nodes: Vec::new(),
         seed: rng.next_u64(),
+        inject_after: BTreeSet::new(),
+        heal_after: BTreeSet::new(),
+        is_optional: false,
     }
 }
 
@@ -267,6 +270,7 @@ impl Bag {
 
 #[cfg(test)]
 mod tests {
+    use crate::schedule::FaultName;
     use crate::schedule::Target;
     use proptest::prelude::*;
 
@@ -376,6 +380,9 @@ mod tests {
             alone: false,
             nodes: Vec::new(),
             seed: 0,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         };
         let check = |events: Vec<ScheduledFault>| {
             Schedule {
@@ -500,7 +507,7 @@ mod tests {
                 prop_assert!((300..=3_000).contains(&(fault.stop_ms - fault.start_ms)));
             }
             let text = serde_json::to_string(&schedule).unwrap();
-            prop_assert_eq!(serde_json::from_str::<Schedule>(&text).unwrap(), schedule);
+            prop_assert_eq!(serde_json::from_str::<Schedule<FaultName>>(&text).unwrap().resolve(&FaultKind::ALL).unwrap(), schedule);
         }
 
         #[test]

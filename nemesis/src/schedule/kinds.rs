@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Serialize, Serializer};
 
 use super::custom::CustomFault;
 use super::{FaultSpec, Target};
@@ -78,23 +78,10 @@ impl Serialize for FaultKind {
     }
 }
 
-impl<'de> Deserialize<'de> for FaultKind {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?
-            .parse()
-            .map_err(de::Error::custom)
-    }
-}
-
-/// The error for an unknown fault name.
+/// The error for a name that no built-in fault has.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unknown fault `{0}`; known: {known}", known = known())]
+#[error("`{0}` is not a built-in fault; see `splitbrain list faults`")]
 pub struct FaultKindError(String);
-
-fn known() -> String {
-    let names: Vec<&str> = FaultKind::all().into_iter().map(FaultKind::name).collect();
-    names.join(", ")
-}
 
 impl FaultKind {
     /// The built-in fault types.
@@ -128,11 +115,14 @@ impl FaultKind {
         Self::Upgrade,
     ];
 
-    /// The built-in fault types, and those that have been [installed](CustomFault::install).
-    #[must_use]
-    pub fn all() -> Vec<Self> {
-        let custom = CustomFault::installed().iter().copied().map(Self::Custom);
-        Self::ALL.into_iter().chain(custom).collect()
+    /// The type of this name among the `known` ones.
+    ///
+    /// # Errors
+    /// A message that lists them.
+    pub fn find(name: &str, known: &[Self]) -> Result<Self, String> {
+        let names = || Vec::from_iter(known.iter().map(|kind| kind.name())).join(", ");
+        let kind = known.iter().copied().find(|kind| kind.name() == name);
+        kind.ok_or_else(|| format!("unknown fault `{name}`; known: {}", names()))
     }
 
     /// Its name on the command line, in schedules and in reports.
@@ -191,6 +181,13 @@ impl FaultKind {
         self == Self::Hold || self == Self::Drift && has_trigger
     }
 
+    /// Whether it restarts its nodes.
+    #[must_use]
+    pub fn restarts(self) -> bool {
+        use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite, Upgrade};
+        matches!(self, CrashLoop | Kill | Power | Terminate | TornWrite | Upgrade)
+    }
+
     /// Whether it skews the clocks of nodes.
     #[must_use]
     pub fn strikes_clocks(self) -> bool {
@@ -235,7 +232,7 @@ impl FromStr for FaultKind {
     type Err = FaultKindError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::all()
+        Self::ALL
             .into_iter()
             .find(|kind| kind.name() == text)
             .ok_or_else(|| FaultKindError(text.to_owned()))

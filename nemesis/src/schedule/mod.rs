@@ -21,9 +21,11 @@ mod rounds;
 mod scope;
 mod sequence;
 mod spec;
+mod stored;
 mod target;
 mod trigger;
 mod variants;
+mod wait;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -50,6 +52,7 @@ pub use variants::{
     ClockVariant, DRIFT, DRIFT_PPM, DriftVariant, FileCorruption, LossVariant, MembershipVariant,
     TraitorVariant,
 };
+pub use wait::Wait;
 
 use crate::grudge::Grudge;
 use crate::host_feature::HostFeature;
@@ -58,12 +61,12 @@ use crate::rng;
 
 /// One fault of a schedule. Times are milliseconds since the start of the load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScheduledFault {
+pub struct ScheduledFault<F = FaultSpec> {
     /// Its number, from 0, in order of start time.
     pub id: u32,
     /// Its type and variant.
     #[serde(flatten)]
-    pub variant: FaultSpec,
+    pub variant: F,
     /// When it starts.
     pub start_ms: u64,
     /// When it stops.
@@ -84,6 +87,15 @@ pub struct ScheduledFault {
     /// Its targets. If this is empty, the variant and the seed choose them at injection.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<Node>,
+    /// The conditions that its injection awaits, in order.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub inject_after: BTreeSet<Wait>,
+    /// The same for its healing.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub heal_after: BTreeSet<Wait>,
+    /// Whether the schedule ends before it if waits have used up the time limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_optional: bool,
     /// The seed for its random choices at injection, such as its targets.
     pub seed: u64,
 }
@@ -102,6 +114,9 @@ impl ScheduledFault {
             until: None,
             alone: false,
             nodes: Vec::new(),
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
             seed,
         }
     }
@@ -228,10 +243,10 @@ impl ScheduledFault {
 }
 
 /// The faults of a run, in order of start time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Schedule {
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule<F = FaultSpec> {
     /// The faults.
-    pub events: Vec<ScheduledFault>,
+    pub events: Vec<ScheduledFault<F>>,
     /// Whether the whole schedule is postponed if its first fault is due before clients have been served.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_load: bool,
@@ -242,6 +257,17 @@ pub struct Schedule {
     /// Set if `events` consists of this many [repetitions](Self::repeated) of the same faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<NonZeroU32>,
+}
+
+impl Default for Schedule {
+    fn default() -> Self {
+        Self {
+            events: Vec::new(),
+            waits_for_load: false,
+            failover_wait_ms: None,
+            repeat: None,
+        }
+    }
 }
 
 /// Why a schedule is invalid or cannot be generated.
@@ -374,6 +400,15 @@ impl Schedule {
         for (id, fault) in (0..).zip(&mut self.events) {
             fault.id = id;
         }
+    }
+
+    /// Removes the waits, which a schedule file does not have.
+    #[must_use]
+    pub fn without_waits(mut self) -> Self {
+        for fault in &mut self.events {
+            (fault.inject_after, fault.heal_after, fault.is_optional) = Default::default();
+        }
+        self
     }
 
     /// The distinct types of its faults, in order.

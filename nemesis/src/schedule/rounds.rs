@@ -201,6 +201,9 @@ impl Table<'_> {
             alone: variant.leaves_alone(),
             nodes: Vec::new(),
             seed: self.rng.next_u64(),
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         });
     }
 }

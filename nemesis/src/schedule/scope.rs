@@ -315,6 +315,7 @@ impl Request {
 
 #[cfg(test)]
 mod tests {
+    use crate::schedule::FaultName;
     use serde_json::{from_value, json, to_value};
 
     use super::*;
@@ -335,7 +336,10 @@ mod tests {
     #[test]
     fn a_scoped_variant_is_stored_by_name_and_keeps_its_properties() {
         let stored = json!({"kind": "power", "variant": "primaries@db"});
-        let power: FaultSpec = from_value(stored.clone()).unwrap();
+        let power = from_value::<FaultName>(stored.clone())
+            .unwrap()
+            .resolve(&FaultKind::ALL)
+            .unwrap();
         assert_eq!(
             (to_value(power).unwrap(), power),
             (stored, variant("power:leader@db"))

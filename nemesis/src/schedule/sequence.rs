@@ -1,9 +1,10 @@
 //! The default schedule: one episode of faults after another, so that none masks another and the cluster can serve between them.
 //!
-//! Its times are lower bounds. The run extends each fault that [awaits a takeover](ScheduledFault::awaits_takeover), and each gap
-//! until the cluster serves again. The first pass has every requested type. Random episodes and further passes fill the rest.
+//! Its times are lower bounds: its steps [wait](super::Wait) for the cluster. The first pass has every requested type. Random
+//! episodes and further passes fill the rest, and a time limit shortens the first pass (`shorten.rs`).
 
 mod parts;
+mod shorten;
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use rand_chacha::rand_core::Rng as _;
 use super::generate::finish;
 use super::{
     FaultKind, FaultSpec, HoldVariant, Intervals, Request, Schedule, ScheduleError, ScheduledFault, Scope,
-    UpgradeVariant,
+    UpgradeVariant, Wait,
 };
 use crate::groups::NodeGroup;
 use crate::grudge::{CutShape, PartitionShape};
@@ -73,6 +74,8 @@ pub struct Sequence {
     pub partition_ms: u64,
     /// The duration of the first pause, in milliseconds.
     pub pause_ms: u64,
+    /// The time limit that the user has given, in milliseconds.
+    pub limit_ms: Option<u64>,
     /// The groups. The first has the nodes with clients.
     pub groups: Vec<NodeGroup>,
     /// The pairs of them that [communicate](crate::network::Network::linked_groups), as ascending indexes.
@@ -80,10 +83,10 @@ pub struct Sequence {
 }
 
 impl Sequence {
-    /// The first pass, and the further episodes that end by `end_ms`.
+    /// The first pass, and the further episodes that end by `end_ms`. With a time limit, the first pass must end by then too.
     ///
     /// # Errors
-    /// If the cluster is too small for a type or a variant.
+    /// If the cluster is too small for a type or a variant, or the time limit for one episode.
     pub fn generate(&self, seed: u64, end_ms: u64) -> Result<Schedule, ScheduleError> {
         let requests = Request::split(&self.kinds, &self.variants);
         let parts = requests.iter().map(|request| Part::new(self, request));
@@ -95,11 +98,11 @@ impl Sequence {
             rng: rng::from_seed_and_stream(seed, STREAM),
             faults: Vec::new(),
             episodes: Vec::new(),
-            now_ms: intervals.head_ms,
+            now_ms: self.limit_ms.map_or(intervals, Intervals::for_time_limit).head_ms,
             stops: [0, 1],
         };
         builder.for_each(&mut parts, Builder::pass);
-        let required = builder.faults.len();
+        let (required, pass_episodes) = (builder.faults.len(), builder.episodes.len());
         while builder.now_ms < end_ms && required > 0 {
             builder.for_each(&mut parts, Builder::random_episodes);
             builder.for_each(&mut parts, Builder::pass);
@@ -108,17 +111,41 @@ impl Sequence {
         builder
             .faults
             .truncate(fitting.map_or(0, |(faults, _)| *faults).max(required));
-        Ok(finish(builder.faults, self.count))
+        let mut faults = builder.faults;
+        for fault in &mut faults {
+            let is_long = fault.stop_ms >= fault.start_ms + TAKEOVER_MS.0;
+            fault.heal_after.extend(is_long.then_some(Wait::Takeover));
+        }
+        if let Some(limit_ms) = self.limit_ms.filter(|_| required > 0) {
+            let mut further = faults.split_off(required);
+            further.iter_mut().for_each(|fault| fault.is_optional = true);
+            let sizes = builder.episodes[..pass_episodes]
+                .iter()
+                .map(|(faults, _)| *faults);
+            faults = shorten::fit(&faults, sizes, &self.variants, (end_ms, limit_ms))?;
+            faults.append(&mut further);
+        }
+        Ok(with_waits(finish(faults, self.count)))
     }
 }
 
-impl ScheduledFault {
-    /// Whether it takes one node away from the others, and is meant to last until they have taken over.
-    #[must_use]
-    pub fn awaits_takeover(&self) -> bool {
-        let removes_one = self.nodes.len() == 1 && (self.alone || self.variant.stops_all_the_while());
-        (self.removes_own_leader() || removes_one) && self.stop_ms >= self.start_ms + TAKEOVER_MS.0
+/// Makes each episode await the recovery from the previous one. Of the long faults, only those that take a node away await a takeover.
+fn with_waits(mut schedule: Schedule) -> Schedule {
+    let mut end_ms = 0;
+    for fault in &mut schedule.events {
+        fault
+            .inject_after
+            .extend((fault.start_ms > end_ms).then_some(Wait::Recovery));
+        end_ms = end_ms.max(fault.stop_ms);
+        let removes_one = fault.nodes.len() == 1 && (fault.alone || fault.variant.stops_all_the_while());
+        if !fault.removes_own_leader() && !removes_one {
+            fault.heal_after.remove(&Wait::Takeover);
+        }
+        fault
+            .heal_after
+            .extend((fault.variant == ONE_WAY_LEADER).then_some(Wait::PromisedFailover));
     }
+    schedule
 }
 
 /// Whether a cluster usually keeps its nodes and links under this type. Such a fault widens the races that another one exposes.
@@ -457,9 +484,9 @@ mod tests {
     fn without_a_known_leader_every_node_is_isolated_paused_and_loses_responses() {
         let faults = sequence(&USUAL, 3, false).generate(1, 0).unwrap().events;
         let nodes = |variant, awaits_takeover| {
-            let matching = faults
-                .iter()
-                .filter(|it| it.variant == variant && it.awaits_takeover() == awaits_takeover);
+            let matching = faults.iter().filter(|it| {
+                it.variant == variant && it.heal_after.contains(&Wait::Takeover) == awaits_takeover
+            });
             BTreeSet::from_iter(matching.flat_map(|it| it.nodes.clone())).len()
         };
         assert_eq!(nodes(FaultSpec::partition(PartitionShape::One), true), 3);

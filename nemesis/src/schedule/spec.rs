@@ -14,16 +14,16 @@ use crate::host_feature::HostFeature;
 use crate::node::NodeSet;
 
 /// A fault type with its target, such as `kill:minority@db`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "FaultName", into = "FaultName")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "FaultName")]
 pub struct FaultSpec {
     pub(super) kind: FaultKind,
     pub(super) target: Target,
     pub(super) scope: Option<Scope>,
 }
 
-/// The stored form of a [`FaultSpec`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The stored form of a [`FaultSpec`]. Only a program that knows its type can [resolve](Self::resolve) it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct FaultName {
     kind: String,
     variant: String,
@@ -38,14 +38,14 @@ impl From<FaultSpec> for FaultName {
     }
 }
 
-impl TryFrom<FaultName> for FaultSpec {
-    type Error = String;
-
-    fn try_from(FaultName { kind, variant }: FaultName) -> Result<Self, String> {
-        let kind = kind
-            .parse()
-            .map_err(|error: super::FaultKindError| error.to_string())?;
-        Self::named(kind, &variant)
+impl FaultName {
+    /// The fault of this name, among the `known` types.
+    ///
+    /// # Errors
+    /// A message, if its type or its variant is unknown.
+    pub fn resolve(&self, known: &[FaultKind]) -> Result<FaultSpec, String> {
+        let (kind, variant) = (FaultKind::find(&self.kind, known)?, &self.variant);
+        FaultSpec::named(kind, variant)
             .ok_or_else(|| format!("unknown variant `{variant}` of {kind}; see `splitbrain list faults`"))
     }
 }

@@ -4,6 +4,8 @@ use serde_json::Value;
 
 use super::{argument, elements, set_default};
 
+const FIXED_TIMES: &str = "--timing=scheduled";
+
 /// Converts an event. Returns `None` for one that is no longer used.
 #[must_use]
 pub fn event(mut json: Value) -> Option<Value> {
@@ -45,6 +47,27 @@ fn reproducer(json: &mut Value) {
         former_defaults(&arguments)
     };
     set_default(json, "defaults", defaults.into());
+    if json["has-short-episodes"] != true
+        && had_fixed_times(&arguments)
+        && json["defaults"] == Value::Array(Vec::new())
+    {
+        json["defaults"] = vec![FIXED_TIMES].into();
+    }
+    set_default(json, "has-short-episodes", true.into());
+}
+
+/// Up to release 0.2.0, a time limit below a minute selected fixed times.
+fn had_fixed_times(arguments: &[String]) -> bool {
+    let value = |prefix: &str| arguments.iter().find_map(|word| word.strip_prefix(prefix));
+    // A limit of whole minutes is written with the unit `m`.
+    let seconds = |limit: &str| match limit.strip_suffix("ms") {
+        Some(ms) => ms.parse::<f64>().ok().map(|ms| ms / 1e3),
+        None => limit.strip_suffix('s')?.parse().ok(),
+    };
+    let is_short = value("--time-limit=")
+        .and_then(seconds)
+        .is_some_and(|seconds| seconds < 60.0);
+    is_short && value("--nemesis=").is_some() && value("--timing=").or(value("--fault-")).is_none()
 }
 
 /// The options that `run` implied for these arguments, up to release 4c60f84.
@@ -52,7 +75,7 @@ pub(super) fn former_defaults(arguments: &[String]) -> Vec<String> {
     let has = |prefix: &str| arguments.iter().any(|word| word.starts_with(prefix));
     let is_register = arguments.iter().any(|word| word == "--workload=register");
     let keys = (is_register && !has("--key-distribution=")).then_some("--key-distribution=hot-and-cold");
-    let timing = (has("--nemesis=") && !has("--timing=")).then_some("--timing=scheduled");
+    let timing = (has("--nemesis=") && !has("--timing=")).then_some(FIXED_TIMES);
     keys.into_iter().chain(timing).map(str::to_owned).collect()
 }
 

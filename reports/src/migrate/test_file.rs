@@ -11,6 +11,9 @@ pub fn test(json: &mut Value, catalog_file: impl FnOnce(&str) -> Option<Value>) 
         .as_str()
         .is_some_and(|it| it.contains(" --read-mode "));
     set_default(json, "has_all_read_modes", (!selects_modes).into());
+    if json["arguments"].is_null() {
+        json["arguments"] = arguments(json).into();
+    }
     // These servers were described in Rust, so their runs have no file.
     if json["own_system"].is_null()
         && let Some(file) = json["system"].as_str().and_then(catalog_file)
@@ -27,6 +30,30 @@ pub fn test(json: &mut Value, catalog_file: impl FnOnce(&str) -> Option<Value>) 
             .for_each(|(mode, keys)| extend(mode, keys));
         extend(file, &extensions);
     }
+}
+
+/// The arguments of the stored command, and those that replace the defaults of its release.
+fn arguments(json: &Value) -> Vec<String> {
+    let words = shlex::split(json["command"].as_str().unwrap_or_default()).unwrap_or_default();
+    let words = words.into_iter().skip_while(|word| word != "run").skip(1);
+    let mut words = Vec::from_iter(words.filter(|word| word != "--allow-external"));
+    let has = |flags: &[&str]| {
+        words
+            .iter()
+            .any(|word| flags.iter().any(|flag| word.starts_with(flag)))
+    };
+    let has_former_keys = json["workload"] == "register"
+        && json["has_default_keys"] != true
+        && !has(&["--keys", "--ops-per-key", "--key-distribution"]);
+    let has_fixed_times = json["is_paced"] != true && has(&["--nemesis"]) && !has(&["--timing", "--fault-"]);
+    let has_default_timeout = json["own_system"].is_object() && !has(&["--op-timeout"]);
+    let added = [
+        has_former_keys.then_some("--key-distribution=hot-and-cold"),
+        has_fixed_times.then_some("--timing=scheduled"),
+        has_default_timeout.then_some("--op-timeout=500ms"),
+    ];
+    words.extend(added.into_iter().flatten().map(str::to_owned));
+    words
 }
 
 fn extend(object: &mut Value, other: &Value) {

@@ -13,6 +13,7 @@ use crate::call::{Call, Completion};
 use crate::membership::Membership;
 use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
+use std::borrow::Cow;
 
 /// A node to connect to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,10 +65,10 @@ impl ReadMode {
 }
 
 /// An administrative action, such as a compaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Action {
     /// Its name, which is the variant of the fault `action`.
-    pub name: &'static str,
+    pub name: Cow<'static, str>,
     /// The role that the target node must have, or `None` for any role.
     pub on: Option<Role>,
 }

@@ -28,10 +28,11 @@ use crate::settings::{SettingError, Settings};
 use crate::status::{NodeStatus, StatusError};
 use crate::stream::Stream;
 use crate::transcript;
+use std::borrow::Cow;
 
 /// The action of a system that implements the request `transfer_leadership`.
 pub const TRANSFER_LEADERSHIP: Action = Action {
-    name: "transfer-leadership",
+    name: Cow::Borrowed("transfer-leadership"),
     on: Some(Role::Follower),
 };
 

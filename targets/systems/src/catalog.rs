@@ -2,9 +2,9 @@
 
 use splitbrain_drivers::Driver;
 
+use crate::TestedSystem;
 use crate::file::{SystemFileError, SystemSpec};
 use crate::released::{find, unknown_version};
-use crate::system::System;
 
 macro_rules! files {
     ($dir:literal: $($name:literal)*) => {
@@ -47,7 +47,7 @@ pub fn catalog_spec(name: &str) -> Option<Result<SystemSpec, SystemFileError>> {
     let (_, text) = CATALOG.iter().find(|(known, _)| *known == base)?;
     Some(SystemSpec::parse(text).and_then(|mut spec| {
         if let (Some(version), Some(server)) = (version, &mut spec.server) {
-            let releases = server.releases();
+            let releases = &server.releases();
             find(releases, version).ok_or_else(|| SystemFileError::Wrong(unknown_version(base, releases)))?;
             server.version = Some(version.to_owned());
             name.clone_into(&mut spec.name);
@@ -71,7 +71,7 @@ pub fn catalog_spec(name: &str) -> Option<Result<SystemSpec, SystemFileError>> {
 }
 
 /// A system that the catalog is known to have.
-pub(crate) fn catalog_system(name: &str, driver: &'static dyn Driver) -> &'static dyn System {
+pub(crate) fn catalog_system(name: &str, driver: &'static dyn Driver) -> TestedSystem {
     let spec = catalog_spec(name).and_then(Result::ok);
     spec.and_then(|it| it.register(driver, None).ok())
         .expect("the catalog is valid")

@@ -21,6 +21,7 @@ pub mod input_file;
 mod installation;
 mod released;
 mod system;
+mod tested;
 
 pub use bundled::*;
 pub use catalog::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, catalog_spec};
@@ -28,6 +29,7 @@ pub use file::*;
 pub use installation::{CACHE, Missing, PROGRAM, cache, is_in_path};
 pub use released::{Release, Released, Source, newest_carried, version_numbers};
 pub use system::*;
+pub use tested::{OfferedMode, TestedSystem};
 
 /// The bundled systems, in display order.
 #[must_use]

@@ -5,13 +5,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::system::System;
+use crate::TestedSystem;
 
 /// A released version, and where to get it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Release {
     /// The upstream version number.
-    pub version: &'static str,
+    pub version: String,
     /// Where to download it.
     pub source: Source,
 }
@@ -19,8 +19,8 @@ pub struct Release {
 impl Release {
     /// Whether its package has the same version number, so that later versions can be downloaded in the same way.
     fn is_carried_by_number(&self) -> bool {
-        match self.source {
-            Source::Python { version, .. } => version == self.version,
+        match &self.source {
+            Source::Python { version, .. } => *version == self.version,
             Source::Installed { .. } => false,
             _ => true,
         }
@@ -31,14 +31,13 @@ impl Release {
     /// version may need a different start command.
     #[must_use]
     pub fn later(&self, version: &str) -> Option<Self> {
-        let (own, wanted) = (version_numbers(self.version), version_numbers(version));
+        let (own, wanted) = (version_numbers(&self.version), version_numbers(version));
         let is_number = version.split('.').all(|part| part.parse::<u32>().is_ok());
         if !is_number || wanted.len() != own.len() || wanted[0] != own[0] || wanted <= own {
             return None;
         }
-        // Leak the strings: they are few, and are needed until the process exits.
-        let with_it = |text: &str| -> &'static str { String::leak(text.replace(self.version, version)) };
-        let source = match self.source {
+        let with_it = |text: &str| text.replace(&self.version, version);
+        let source = match self.source.clone() {
             Source::Python {
                 package,
                 version,
@@ -46,14 +45,14 @@ impl Release {
                 needed,
             } => Source::Python {
                 package,
-                version: with_it(version),
-                within: with_it(within),
+                version: with_it(&version),
+                within: with_it(&within),
                 needed,
             },
             other => other,
         };
         Some(Self {
-            version: with_it(self.version),
+            version: with_it(&self.version),
             source,
         })
     }
@@ -67,23 +66,24 @@ pub fn version_numbers(version: &str) -> Vec<u32> {
 
 /// The newest known release whose package also provides later versions.
 #[must_use]
-pub fn newest_carried(releases: &'static [Release]) -> Option<&'static Release> {
+pub fn newest_carried(releases: &[Release]) -> Option<Release> {
     let carried = releases.iter().filter(|release| release.is_carried_by_number());
-    carried.max_by_key(|release| version_numbers(release.version))
+    carried
+        .max_by_key(|release| version_numbers(&release.version))
+        .cloned()
 }
 
 /// Finds the requested version among the known releases, or derives it as a later one.
-pub(crate) fn find(releases: &'static [Release], version: &str) -> Option<&'static Release> {
+pub(crate) fn find(releases: &[Release], version: &str) -> Option<Release> {
     let known = releases.iter().find(|release| release.version == version);
-    known.or_else(|| {
-        let later = newest_carried(releases)?.later(version)?;
-        Some(Box::leak(Box::new(later)))
-    })
+    known
+        .cloned()
+        .or_else(|| newest_carried(releases)?.later(version))
 }
 
 /// The error for a version that is not among `releases`.
 pub(crate) fn unknown_version(system: &str, releases: &[Release]) -> String {
-    let versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
+    let versions: Vec<&str> = releases.iter().map(|release| &*release.version).collect();
     let advice = format!("test your own build with `splitbrain run {system} --option binary=PATH`");
     match versions.is_empty() {
         true => format!("no version of {system} can be downloaded; omit the version, or {advice}"),
@@ -95,39 +95,39 @@ pub(crate) fn unknown_version(system: &str, releases: &[Release]) -> String {
 }
 
 /// The source of a released program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
     /// The conda-forge package with this name and the same version.
-    Conda(&'static str),
+    Conda(String),
     /// A conda-forge package with the same version that must be kept as installed, with all its dependencies.
     CondaWhole {
         /// The package.
-        package: &'static str,
+        package: String,
         /// The name of its executable.
-        program: &'static str,
+        program: String,
     },
     /// The Python Package Index.
     Python {
         /// The package.
-        package: &'static str,
+        package: String,
         /// The version of the package.
-        version: &'static str,
+        version: String,
         /// The path of the program's file or directory in the package.
-        within: &'static str,
+        within: String,
         /// Name prefixes of the files to unpack from that directory; empty if it is a single program.
-        needed: &'static [&'static str],
+        needed: Vec<String>,
     },
     /// The package archive of a Debian or Ubuntu release that shipped this version.
     Debian {
         /// The package.
-        package: &'static str,
+        package: String,
         /// The path of the executable in the package.
-        within: &'static str,
+        within: String,
     },
     /// No standalone download: this version runs only where its package is installed.
     Installed {
         /// The package.
-        package: &'static str,
+        package: String,
     },
 }
 
@@ -145,20 +145,20 @@ impl Source {
 
 /// A specific released version of a system.
 pub struct Released {
-    of: &'static dyn System,
+    of: TestedSystem,
     /// The release and its source.
-    pub release: &'static Release,
+    pub release: Release,
     /// The directory that it is unpacked into.
     pub folder: PathBuf,
     program: PathBuf,
 }
 
 impl Released {
-    pub(crate) fn new(of: &'static dyn System, release: &'static Release, folder: PathBuf) -> Self {
+    pub(crate) fn new(of: TestedSystem, release: Release, folder: PathBuf) -> Self {
         Self {
             of,
-            release,
             program: folder.join(release.source.within()),
+            release,
             folder,
         }
     }
@@ -171,8 +171,8 @@ impl Released {
 
     /// The same system in the version that is installed on this machine.
     #[must_use]
-    pub fn installed(&self) -> &'static dyn System {
-        self.of
+    pub fn installed(&self) -> &TestedSystem {
+        &self.of
     }
 }
 
@@ -184,27 +184,29 @@ mod tests {
     fn a_later_version_comes_from_where_the_newest_known_one_does() {
         let known = &[
             Release {
-                version: "2.9.0",
+                version: "2.9.0".to_string(),
                 source: Source::Python {
-                    package: "it",
-                    version: "2.9.0",
-                    within: "it-2.9.0.data/it",
-                    needed: &[],
+                    package: "it".to_string(),
+                    version: "2.9.0".to_string(),
+                    within: "it-2.9.0.data/it".to_string(),
+                    needed: (&[]).to_vec(),
                 },
             },
             Release {
-                version: "2.30.0",
-                source: Source::Installed { package: "it" },
+                version: "2.30.0".to_string(),
+                source: Source::Installed {
+                    package: "it".to_string(),
+                },
             },
         ];
         let later = find(known, "2.10.1").unwrap();
         let expected = Source::Python {
-            package: "it",
-            version: "2.10.1",
-            within: "it-2.10.1.data/it",
-            needed: &[],
+            package: "it".to_string(),
+            version: "2.10.1".to_string(),
+            within: "it-2.10.1.data/it".to_string(),
+            needed: (&[]).to_vec(),
         };
-        assert_eq!((later.version, later.source), ("2.10.1", expected));
+        assert_eq!((&*later.version, later.source), ("2.10.1", expected));
         for none in ["2.8.9", "3.0.0", "2.10", "2.10.x", "2.10.1-rc1", ""] {
             assert_eq!(find(known, none), None, "{none}");
         }
@@ -215,7 +217,7 @@ mod tests {
         for (name, _) in crate::CATALOG {
             let spec = crate::catalog_spec(name).unwrap().unwrap();
             let releases = spec.releases();
-            let mut versions: Vec<&str> = releases.iter().map(|release| release.version).collect();
+            let mut versions: Vec<&str> = releases.iter().map(|release| &*release.version).collect();
             let count = versions.len();
             versions.sort_unstable();
             versions.dedup();

@@ -10,9 +10,9 @@ use splitbrain_consensus::{MutantDescription, NodeId};
 use splitbrain_drivers::json_lines::JsonLines;
 use splitbrain_drivers::{Action, Driver, Endpoint};
 
-use crate::file::SystemSpec;
+use crate::OfferedMode;
 use crate::installation::Missing;
-use crate::released::{Release, Released};
+use crate::released::Released;
 
 /// The client port of every node.
 pub const CLIENT_PORT: u16 = 7000;
@@ -46,11 +46,6 @@ pub trait System: Send + Sync {
         Properties::DEFAULT
     }
 
-    /// The file that describes it, if there is one.
-    fn spec(&self) -> Option<&SystemSpec> {
-        None
-    }
-
     /// Checks one `--option`.
     ///
     /// # Errors
@@ -71,39 +66,24 @@ pub trait System: Send + Sync {
     ) -> Result<Vec<String>, String> {
         Ok(Vec::new())
     }
-
-    /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
-    fn has_election_safety(&self) -> bool {
-        let has_terms = || self.properties().has_leader && self.properties().driver.reports_election_terms();
-        self.spec()
-            .is_some_and(|spec| spec.election_safety.unwrap_or_else(has_terms))
-    }
-
-    /// Whether [`Properties::has_sessions`] is set, or its driver has sessions.
-    fn has_sessions(&self) -> bool {
-        let properties = self.properties();
-        properties.has_sessions || properties.driver.has_sessions()
-    }
-
-    /// Whether [`Properties::bundled`] is set.
-    fn is_bundled(&self) -> bool {
-        self.properties().bundled.is_some()
-    }
 }
 
 /// The capabilities of a system. Start from [`Properties::DEFAULT`] with `..`, because new fields may be added.
 #[derive(Clone, Copy)]
 pub struct Properties<'a> {
     /// The protocol that its clients use.
-    pub driver: &'static dyn Driver,
-    /// The names of the workloads that it serves, the default first; `None` for all built-in workloads.
+    pub driver: &'a (dyn Driver + 'static),
+    /// The names of the workloads that it serves, the default first; `None` for all built-in workloads. A system file
+    /// lists them itself.
     pub workloads: Option<&'a [&'a str]>,
     /// The scope of the versions in its responses: `all-keys`, `per-key` or `none`; `None` if that is unknown.
     pub versions: Option<&'a str>,
     /// Its name for a period of leadership: `term`, `epoch` or `ballot`.
-    pub era: &'static str,
+    pub era: &'a str,
     /// Whether its nodes report a leader. If not, a fault that targets the leader selects any node.
     pub has_leader: bool,
+    /// Whether it claims that no term has two leaders, and that a leader never returns to an earlier term.
+    pub has_election_safety: bool,
     /// Whether its registers support compare-and-set.
     pub has_cas: bool,
     /// Whether a client keeps its session when it reconnects: it sends the highest version that it has seen, and a node that is
@@ -124,21 +104,19 @@ pub struct Properties<'a> {
     /// How its clocks can be skewed.
     pub clocks: Clocks,
     /// The option that sets the clock drift, in parts per million, which its read modes tolerate.
-    pub clock_drift_option: Option<&'static str>,
+    pub clock_drift_option: Option<&'a str>,
     /// The reason, if any, why its data cannot be on a fault-injecting disk.
-    pub needs_real_disks: Option<&'static str>,
+    pub needs_real_disks: Option<&'a str>,
     /// How many voters a write needs.
     pub write_quorum: WriteQuorum,
     /// The maximum number of Byzantine nodes, given the number of voters.
     pub byzantine_nodes_max: fn(usize) -> usize,
     /// The claim of a read mode in workloads that cannot check its own claim: an isolation level, or the workload's own rule.
-    pub fallback_claim: fn(&ReadModeInfo) -> Option<&'static str>,
+    pub fallback_claim: fn(&OfferedMode) -> Option<&'static str>,
     /// Read modes whose claims hold only while no node is Byzantine.
     pub modes_that_trust_nodes: &'a [&'a str],
     /// Read modes whose claims hold only for registers with unique values.
     pub register_only_modes: &'a [&'a str],
-    /// Read modes that exist to demonstrate a known bug. `hunt` does not select them.
-    pub unsafe_modes: &'a [&'a str],
     /// Options, as `NAME=VALUE`, with which it detects a failed leader as quickly as the bundled Raft. `compare` uses them, so that
     /// it compares protocols and not timeouts.
     pub comparison_options: &'static [&'static str],
@@ -162,6 +140,7 @@ impl Properties<'_> {
         versions: None,
         era: "term",
         has_leader: true,
+        has_election_safety: false,
         has_cas: true,
         has_sessions: false,
         has_observers: false,
@@ -181,7 +160,6 @@ impl Properties<'_> {
         fallback_claim: |_| None,
         modes_that_trust_nodes: &[],
         register_only_modes: &[],
-        unsafe_modes: &[],
         comparison_options: &[],
         program: &NoProgram,
         release: None,
@@ -226,11 +204,6 @@ pub trait Program {
     /// A command that prints its version.
     fn version_command(&self, _program: Option<&Path>) -> Option<Command> {
         None
-    }
-
-    /// The versions that can be downloaded, for a built-in system.
-    fn releases(&self) -> &'static [Release] {
-        &[]
     }
 
     /// The settings that its nodes start with, given these options. Bug reports list them.

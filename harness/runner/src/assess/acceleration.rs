@@ -170,7 +170,7 @@ pub fn depends_on_time(test: &Test, claim: &Claim) -> bool {
         || claim.claim == SATISFIED
         || test.ops().is_some_and(|ops| ops.model.depends_on_time())
         // Modes that must agree are also checked together, under a name that lists them.
-        || modes.any(|mode| mode.trusts_clocks && claim.read_mode.contains(mode.name))
+        || modes.any(|mode| mode.trusts_clocks && claim.read_mode.contains(&mode.name))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_systems::System;
 
 use super::Recording;
+use splitbrain_systems::TestedSystem;
 
 /// What could have violated the claims of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +18,7 @@ enum Stakes {
 
 impl Stakes {
     /// The stakes of a run of this system with this many faults.
-    fn of(system: &dyn System, faults: usize) -> Self {
+    fn of(system: &TestedSystem, faults: usize) -> Self {
         match system.properties().driver.has_isolation_levels() {
             true => Self::Concurrency(faults),
             false => Self::Faults(faults),
@@ -55,7 +56,7 @@ impl Stakes {
 pub(super) fn conclude(run: &Recording, results: &mut RunResults) {
     let effective = run.faults.iter().filter(|it| it.rejection.is_none()).count();
     let idle = run.faults.iter().filter(|it| it.no_effect.is_some()).count();
-    let stakes = Stakes::of(run.system, effective.saturating_sub(idle));
+    let stakes = Stakes::of(&run.system, effective.saturating_sub(idle));
     (results.verdict, results.reason) = decide(&results.assessment, results.claims.len(), stakes);
     if results.verdict == RunVerdict::Pass && idle > 0 {
         results.reason += &format!("; {idle} more had no effect");

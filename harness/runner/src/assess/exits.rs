@@ -37,9 +37,7 @@ pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
 
 /// The line of the user's system file that would declare the crashes.
 pub(crate) fn declaration_hint(test: &Test, crashes: &[UnexpectedExit]) -> Option<String> {
-    let file = test
-        .spec()
-        .filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
+    let file = Some(test.spec()).filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
     let mut patterns = file.expected_exits.clone();
     let crashes = Vec::from_iter(crashes.iter().filter(|death| !is_program_error(death.status)));
     if crashes.iter().any(|death| pattern(death).is_none()) {

@@ -29,6 +29,7 @@ use splitbrain_reports::results::RunResults;
 
 use self::acceleration::Acceleration;
 use self::recording::Recording;
+use crate::config::registry::Registry;
 use crate::failure::Result;
 use crate::recording::Facts;
 use crate::store::RunDirectory;
@@ -45,13 +46,13 @@ pub(crate) struct Assessed {
 ///
 /// # Errors
 /// If its configuration or its record cannot be read, or its system is unknown. A problem with any other file is part of the results.
-pub(crate) fn assess(directory: &RunDirectory) -> Result<Assessed> {
-    assess_facts(directory, Facts::read(directory)?)
+pub(crate) fn assess(directory: &RunDirectory, registry: &Registry) -> Result<Assessed> {
+    assess_facts(directory, Facts::read(directory)?, registry)
 }
 
 /// The same with facts that its record lacks, because they could not be written.
-pub(crate) fn assess_facts(directory: &RunDirectory, facts: Facts) -> Result<Assessed> {
-    Recording::open(directory, facts).map(evaluate)
+pub(crate) fn assess_facts(directory: &RunDirectory, facts: Facts, registry: &Registry) -> Result<Assessed> {
+    Recording::open(directory, facts, registry).map(evaluate)
 }
 
 fn evaluate(run: Recording) -> Assessed {

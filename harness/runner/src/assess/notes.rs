@@ -30,7 +30,7 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
     all.extend(notes(run, &results.hints));
     all.extend(exits::notes(&facts.teardown.exits));
     all.extend(acceleration.map(|it| it.note(results.load_seconds)));
-    all.extend(describe_faults(results, &test.schedule).map(|it| format!("events: {it}")));
+    all.extend(describe_faults(results, &test.faults.schedule).map(|it| format!("events: {it}")));
     if results.verdict == RunVerdict::Unknown && !results.interrupted {
         all.extend(facts.symptoms.iter().filter_map(Symptoms::exit));
         if results
@@ -56,7 +56,12 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
 /// A likely cause if a node with libfaketime failed before any fault. The library breaks `time.sleep` of Python 3.11, for example.
 fn faketime_hint(test: &Test, results: &RunResults) -> Option<String> {
     let is_preloaded = test.system().ok()?.properties().clocks == Clocks::Preload
-        && test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks)
+        && test
+            .faults
+            .schedule
+            .kinds()
+            .into_iter()
+            .any(FaultKind::strikes_clocks)
         && !test.skews_virtual_clocks();
     let hint = "hint: a node failed before the first fault, and libfaketime breaks some programs; remove `libfaketime` \
                 from the system file, or omit the clock faults";
@@ -83,14 +88,15 @@ fn hints(run: &Recording) -> Vec<String> {
         hints.push("hint: Splitbrain uses UDP ports 7701-7709 on each node; if the server needs one of them, give it another port".to_owned());
     }
     // A write at a follower takes two round trips.
-    let is_slow = 4 * test.delay() >= test.op_timeout.0;
-    let latency = test.latency.filter(|_| is_slow || facts.load_start_ns.is_none());
-    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", test.op_timeout)));
+    let is_slow = 4 * test.delay() >= test.load.op_timeout.0;
+    let latency = test
+        .options
+        .latency
+        .filter(|_| is_slow || facts.load_start_ns.is_none());
+    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", test.load.op_timeout)));
     hints.extend_from_slice(&facts.teardown.hints);
     // A node that never started needs a correction, unless its file expects it to retry.
-    let retries = test
-        .spec()
-        .is_some_and(|file| file.processes.iter().any(|it| it.restart));
+    let retries = test.spec().processes.iter().any(|it| it.restart);
     if facts.load_start_ns.is_some() || retries {
         hints.extend(exits::declaration_hint(test, &facts.crashes));
     }
@@ -141,7 +147,7 @@ fn statistics(run: &Recording) -> Vec<String> {
             postponed.as_millis()
         ));
     }
-    if test.rate.is_some() && facts.load_end_ns.is_some() {
+    if test.load.rate.is_some() && facts.load_end_ns.is_some() {
         let waits = &facts.load.waits;
         notes.push(format!(
             "open loop: latencies are measured from the arrival of a request; requests waited {:.1} ms \
@@ -176,7 +182,7 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
     notes.extend(rule.map(|rule| {
         format!(
             "{OWN_RULE}, the invariant of the workload `{}`: {rule}",
-            test.workload
+            test.load.workload
         )
     }));
     notes.extend(facts.load.in_doubt.as_ref().map(|(ms, node)| {
@@ -200,10 +206,10 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
             "the syncs of a read are unknown, because no node ever synced its data directory, or the measurements disagreed".to_owned(),
         );
     }
-    if test.read_cost.is_some() && facts.read_costs.is_empty() {
+    if test.options.read_cost.is_some() && facts.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }
-    if test.rate.is_some() && facts.host_too_slow.is_none() {
+    if test.load.rate.is_some() && facts.host_too_slow.is_none() {
         let lower = match test.speed.factor() {
             1 => "--rate",
             _ => "--speed or --rate",

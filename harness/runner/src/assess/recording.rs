@@ -11,6 +11,7 @@ use super::acceleration::Acceleration;
 use super::history::{Examined, examine};
 use super::rules::reach;
 use crate::check::leases::Tolerance;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
@@ -18,11 +19,12 @@ use crate::history::read_nemesis;
 use crate::recording::Facts;
 use crate::report::messages::{Journals, Summary};
 use crate::store::RunDirectory;
+use splitbrain_systems::TestedSystem;
 
 /// All that was recorded of a run, with its history checked.
 pub(crate) struct Recording {
     pub(super) test: Test,
-    pub(super) system: &'static dyn System,
+    pub(super) system: TestedSystem,
     pub(super) scale: TimeScale,
     pub(crate) facts: Facts,
     /// The faults in order, each with the reason if it had no effect.
@@ -37,8 +39,8 @@ pub(crate) struct Recording {
 }
 
 impl Recording {
-    pub(super) fn open(directory: &RunDirectory, facts: Facts) -> Result<Self> {
-        let test = Test::read(&directory.test_json())?;
+    pub(super) fn open(directory: &RunDirectory, facts: Facts, registry: &Registry) -> Result<Self> {
+        let test = Test::read(&directory.test_json(), registry)?.adapted(&facts.adaptations)?;
         test.workload()?;
         Node::display_from(test.first_node());
         let mut errors = Vec::new();
@@ -68,7 +70,7 @@ impl Recording {
 
     pub(super) fn new(test: Test, facts: Facts, examined: Examined) -> Result<Self> {
         let mut run = Self {
-            system: test.system()?,
+            system: test.system()?.clone(),
             scale: TimeScale::of(&test)?,
             faults: facts.faults.values().cloned().collect(),
             nemesis: Vec::new(),
@@ -110,7 +112,11 @@ impl Recording {
     /// The directories that messages may name, and that differ between the runs of one bug. `recorded` is the run's or its store.
     pub(super) fn directories(&self, recorded: &str) -> Vec<PathBuf> {
         let recorded = (!recorded.is_empty()).then(|| recorded.into());
-        let system = self.test.spec().map(|spec| spec.folder.clone());
+        let system = self
+            .test
+            .spec()
+            .has_file()
+            .then(|| self.test.spec().folder.clone());
         recorded.into_iter().chain(system).collect()
     }
 

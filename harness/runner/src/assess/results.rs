@@ -28,15 +28,15 @@ pub(super) fn measurements(run: &Recording) -> RunResults {
         build: facts.build.clone(),
         mutant: test.mutant.clone(),
         era: run.system.properties().era.to_owned(),
-        nodes: test.nodes.clone(),
-        observers: test.observers,
+        nodes: test.cluster.nodes.clone(),
+        observers: test.cluster.observers,
         groups: test.group_records(facts.reach.as_ref().map_or(&[], |reach| &reach.links)),
-        spares: test.schedule.spares(),
+        spares: test.faults.schedule.spares(),
         // After a violation that ended the load, the remaining faults were not to be injected.
         faults_scheduled: facts
             .early_stop
             .as_ref()
-            .map_or(test.schedule.events.len(), |_| run.faults.len()),
+            .map_or(test.faults.schedule.events.len(), |_| run.faults.len()),
         faults: run.faults.clone(),
         failovers: has_failovers.then_some(facts.failovers.len() as u64),
         failover_ms: Change::median_ms(&facts.failovers, &run.faults),

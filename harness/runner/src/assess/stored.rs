@@ -9,6 +9,7 @@ use super::history::count_events;
 use super::names::RUN_FINISHED;
 use super::rules::completeness;
 use super::{Assessed, assess, decision};
+use crate::config::registry::Registry;
 use crate::config::schedule_file;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -37,10 +38,10 @@ impl Assessed {
                     .to_string(),
             ));
         }
-        if !test.schedule.events.is_empty() {
+        if !test.faults.schedule.events.is_empty() {
             files.push((
                 directory.schedule(),
-                schedule_file::to_toml(&test.schedule, &results.faults, test.first_node()),
+                schedule_file::to_toml(&test.faults.schedule, &results.faults, test.first_node()),
             ));
         }
         let mut written = Vec::from_iter(
@@ -77,19 +78,19 @@ fn stored(run: &RunDirectory) -> Result<Option<RunResults>> {
 ///
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read.
-pub fn results(run: &RunDirectory) -> Result<RunResults> {
-    stored(run)?.map_or_else(|| Ok(assess(run)?.results), Ok)
+pub fn results(run: &RunDirectory, registry: &Registry) -> Result<RunResults> {
+    stored(run)?.map_or_else(|| Ok(assess(run, registry)?.results), Ok)
 }
 
 /// The same, but it writes the derived files of a run that has none.
 ///
 /// # Errors
 /// As [`results`], and [`Failure::Host`] if a file cannot be written.
-pub fn completed(run: &RunDirectory) -> Result<RunResults> {
+pub fn completed(run: &RunDirectory, registry: &Registry) -> Result<RunResults> {
     if let Some(results) = stored(run)? {
         return Ok(results);
     }
-    let mut assessed = assess(run)?;
+    let mut assessed = assess(run, registry)?;
     match assessed.store(run, Vec::new()).pop() {
         Some(error) => Err(Failure::host(error)),
         None => Ok(assessed.results),
@@ -100,8 +101,8 @@ pub fn completed(run: &RunDirectory) -> Result<RunResults> {
 ///
 /// # Errors
 /// [`Failure::Input`] if its configuration or its record cannot be read.
-pub fn truncation(run: &RunDirectory, results: &RunResults) -> Result<Option<Gap>> {
-    let (ops, test) = (&results.ops, Test::read(&run.test_json())?);
+pub fn truncation(run: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<Option<Gap>> {
+    let (ops, test) = (&results.ops, crate::read_plan(&run, registry)?);
     // Without a record, only a lower bound is known, because an indeterminate operation may have no completion.
     let recorded = Facts::read(run)?
         .tally
@@ -114,14 +115,14 @@ pub fn truncation(run: &RunDirectory, results: &RunResults) -> Result<Option<Gap
 ///
 /// # Errors
 /// As [`completed`].
-pub fn report(run: &RunDirectory) -> Result<()> {
+pub fn report(run: &RunDirectory, registry: &Registry) -> Result<()> {
     let Some(mut results) = stored(run)? else {
-        return completed(run).map(drop);
+        return completed(run, registry).map(drop);
     };
-    if let Some(gap) = truncation(run, &results)? {
+    if let Some(gap) = truncation(run, &results, registry)? {
         crate::output::note(&format!("note: {}", gap.detail));
         results.assessment.gaps.insert(0, gap);
         decision::raise_verdict(&mut results);
     }
-    redraw::redraw(run, &results)
+    redraw::redraw(run, &results, registry)
 }

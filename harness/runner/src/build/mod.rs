@@ -12,12 +12,14 @@ use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, System, SystemSpec
 
 use crate::cluster::container;
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::config::upgrade::upgraded;
 use crate::config::{catalog, configure};
 use crate::failure::{Failure, Result};
 use crate::fetch::{self, image};
 use code::{Code, THIS_PROGRAM};
+use splitbrain_systems::TestedSystem;
 
 /// The length limit of a version, in bytes.
 const VERSION_BYTES_MAX: usize = 2048;
@@ -28,8 +30,8 @@ const NO_DATA: &str = "/dev/null/data";
 ///
 /// # Errors
 /// [`Failure::Usage`] if the options are invalid, and [`Failure::Host`] if a download fails.
-pub fn identify(options: TestOptions) -> Result<Build> {
-    of_test(&configure(options)?)
+pub fn identify(options: TestOptions, registry: &Registry) -> Result<Build> {
+    of_test(&configure(options, registry)?)
 }
 
 /// The same for options that are already resolved.
@@ -38,7 +40,7 @@ pub fn identify(options: TestOptions) -> Result<Build> {
 /// As [`identify`].
 pub fn of_test(test: &Test) -> Result<Build> {
     for test in [test].into_iter().chain(&upgraded(test)?) {
-        catalog::provide(test.system()?, test.program())?;
+        test.registry().provide(test.system()?, test.program())?;
         container::provide(test)?;
     }
     let output = fetch::version_output(test.system()?, test.program())?;
@@ -77,20 +79,22 @@ fn recorded(text: &str) -> String {
 
 /// Adds the code of a cluster. Its size, seed and directories are fixed, so that only the options of the system matter.
 fn add_system(code: &mut Code, test: &Test) -> Result<()> {
-    let (system, options) = (test.system()?, Vec::from_iter(test.options.clone()));
-    let prefix = system.spec().and_then(SystemSpec::package_directory);
-    let default = system.spec().and_then(SystemSpec::with_default_release);
-    let default = default.as_ref().map(catalog::of_spec).transpose()?;
-    let releases = [system].into_iter().chain(default);
+    let (system, options) = (test.system()?, Vec::from_iter(test.settings.clone()));
+    let prefix = system.spec().package_directory();
+    let default = system.spec().with_default_release();
+    let default = default
+        .as_ref()
+        .map(|spec| test.registry().of_spec(spec))
+        .transpose()?;
+    let releases = [system].into_iter().chain(&default);
     let releases = releases.filter_map(|it| Some(it.properties().release?.folder.clone()));
     code.set_downloads(releases.chain(prefix.clone()));
     code.set_sources(
-        system
-            .spec()
+        Some(system.spec())
             .filter(|spec| spec.path().is_some())
             .map(|spec| &*spec.folder),
     );
-    let Some(spec) = system.spec().filter(|spec| !spec.processes.is_empty()) else {
+    let Some(spec) = Some(system.spec()).filter(|spec| !spec.processes.is_empty()) else {
         code.add_process(&node_task(system, test, &options));
         return Ok(());
     };
@@ -98,7 +102,7 @@ fn add_system(code: &mut Code, test: &Test) -> Result<()> {
         data: &|_| NO_DATA.into(),
         ..Site::sample(spec.default_nodes(), &options, prefix.as_deref())
     };
-    let plan = spec.plan(catalog::driver(spec)?, &site, 0, 0);
+    let plan = spec.plan(test.system()?.plain_driver(), &site, 0, 0);
     for node in plan.map_err(|error| Failure::Usage(spec.explain(&error)))?.nodes {
         add_node(code, &node)?;
     }
@@ -109,7 +113,7 @@ fn add_system(code: &mut Code, test: &Test) -> Result<()> {
 }
 
 /// The command of a system that has a single one.
-fn node_task(system: &dyn System, test: &Test, options: &[(String, String)]) -> Task {
+fn node_task(system: &TestedSystem, test: &Test, options: &[(String, String)]) -> Task {
     let id = NodeId(1);
     let nodes = [1, 2, 3].map(|id| NodeAddrs::at(NodeId(id), IpAddr::from([10, 77, 0, id as u8])));
     let command = system.node_command(&NodeSpec {

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use tempfile::TempDir;
 
 use super::*;
+use crate::config::registry::Registry;
 
 const SHORT: &str = r#"
     name = "mine"
@@ -57,7 +58,7 @@ fn build(checkout: &TempDir, options: &str) -> Build {
         "splitbrain run --system {}/system.toml {options}",
         checkout.path().display()
     );
-    identify(TestOptions::from_command(&line).unwrap()).unwrap()
+    identify(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap()
 }
 
 #[test]
@@ -113,7 +114,7 @@ fn a_build_has_the_whole_version_and_the_label() {
 #[test]
 fn bundled_systems_have_the_digest_of_this_program() {
     let digest = |line| {
-        identify(TestOptions::from_command(line).unwrap())
+        identify(TestOptions::from_command(line).unwrap(), &Registry::default())
             .unwrap()
             .digest
             .unwrap()
@@ -127,10 +128,13 @@ fn bundled_systems_have_the_digest_of_this_program() {
 #[test]
 fn the_label_is_validated_and_not_part_of_the_command() {
     let with_label = |label: &str| {
-        configure(TestOptions {
-            build: Some(label.to_owned()),
-            ..TestOptions::default()
-        })
+        configure(
+            TestOptions {
+                build: Some(label.to_owned()),
+                ..TestOptions::default()
+            },
+            &Registry::default(),
+        )
     };
     assert!(!with_label("abc").unwrap().command.contains("--build"));
     for label in ["", "a\nb", &"x".repeat(201)] {

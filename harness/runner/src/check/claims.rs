@@ -42,7 +42,12 @@ pub fn context(test: &Test) -> Result<Context<'_>> {
         modes: &test.read_modes,
         versions: test.versions()?,
         is_user_system: !test.has_exact_versions(),
-        has_clock_faults: test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks),
+        has_clock_faults: test
+            .faults
+            .schedule
+            .kinds()
+            .into_iter()
+            .any(FaultKind::strikes_clocks),
         is_complete: true,
     })
 }
@@ -233,6 +238,7 @@ pub fn in_short(checked: &Checked, ops: usize) -> (ClaimVerdict, String) {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use splitbrain_checker::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
 
     use super::*;
@@ -279,7 +285,8 @@ mod tests {
             "splitbrain run --read-mode {} {options}",
             history.read_modes.join(",")
         );
-        let test = crate::config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = crate::config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default())
+            .unwrap();
         let limits = JudgeOptions::of_run(test.check_time_limit);
         check_claims(&test, &RunHistory::of_registers(history.clone()), &limits).unwrap()
     }
@@ -420,7 +427,7 @@ mod tests {
             (op.observed, op.version) = (Some(Some(Value(1))), Some(Version(1)));
         }
         let options = TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap();
-        let test = crate::config::configure(options).unwrap();
+        let test = crate::config::configure(options, &Registry::default()).unwrap();
         let limits = JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(load_end_ns), None);
         let checked = check_claims(&test, &RunHistory::of_registers(history), &limits).unwrap();
         let figures = &checked.claims[1].staleness;

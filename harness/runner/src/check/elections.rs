@@ -30,12 +30,17 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     {
         return Vec::new();
     }
-    let has = |kind| test.schedule.kinds().contains(&kind);
+    let has = |kind| test.faults.schedule.kinds().contains(&kind);
     let is_claimed = system.has_election_safety()
-        && test.control.is_none()
+        && test.options.control.is_none()
         && !has(FaultKind::CorruptFile)
         && !has(FaultKind::Traitor)
-        && !test.schedule.events.iter().any(|it| it.variant.erases_data());
+        && !test
+            .faults
+            .schedule
+            .events
+            .iter()
+            .any(|it| it.variant.erases_data());
     // A sole voter can report its election before that is durable, and a new member starts without a term. The action of a system
     // file may replace a member.
     let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && profile.erases_members;

@@ -37,11 +37,17 @@ impl Tolerance {
     /// The tolerance of the run with this history file or directory; `None` unless it has leases and clock faults. If its faults cannot
     /// be read, no duration is checked.
     pub(crate) fn of_run(test: &Test, history: &Path) -> Option<Self> {
-        let has_faults = test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
+        let has_faults = test
+            .faults
+            .schedule
+            .kinds()
+            .into_iter()
+            .any(FaultKind::strikes_clocks);
         if !has_faults || !test.ops()?.model.has_leases() {
             return None;
         }
         if test
+            .faults
             .schedule
             .events
             .iter()
@@ -69,8 +75,8 @@ impl Tolerance {
     }
 
     fn of_events(test: &Test, events: &[NemesisEvent]) -> Self {
-        let is_monotonic = test.spec().is_some_and(|spec| spec.monotonic_leases);
-        let kinds = test.schedule.kinds();
+        let is_monotonic = test.spec().monotonic_leases;
+        let kinds = test.faults.schedule.kinds();
         // A restart resets the clock of a bundled node.
         let has_one_clock = test.all_nodes().len() == 1 && kinds.iter().all(|kind| kind.strikes_clocks());
         let mut tolerance = Self::default();
@@ -166,7 +172,8 @@ impl Tolerance {
         };
         let advice = test
             .spec()
-            .map(|_| "if they use the monotonic clock, set `monotonic-leases = true`".to_owned());
+            .has_file()
+            .then(|| "if they use the monotonic clock, set `monotonic-leases = true`".to_owned());
         Some(Limit::of_configuration("lease-durations", detail, advice))
     }
 }

@@ -13,7 +13,7 @@ use splitbrain_isolation::Level;
 use super::memory;
 use crate::config::completion;
 use crate::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
-use crate::config::registry::registry;
+use crate::config::registry::Registry;
 use crate::units::Span;
 use crate::workload::Model;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
@@ -29,7 +29,9 @@ pub struct JudgeOptions {
     /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, lease-expiry, watch or echo;
     /// or FILE.py
     /// [default: inferred from the operations]
-    #[arg(long, value_parser = model)]
+    #[arg(long = "model", value_name = "MODEL")]
+    model_name: Option<String>,
+    #[arg(skip)]
     model: Option<Model>,
     /// Initial value of registers or counters, in EDN [default: nil; counters: 0]. For a bank, the balances, such
     /// as '{0 10, 1 10}', or their total [default: inferred from the reads]
@@ -73,6 +75,7 @@ impl JudgeOptions {
     #[must_use]
     pub fn of_run(check_time_limit: Span) -> Self {
         Self {
+            model_name: None,
             model: None,
             initial: None,
             consistency: None,
@@ -235,6 +238,21 @@ impl JudgeOptions {
         Self { memory_limit, ..self }
     }
 
+    /// Finds the model that `--model` names, which may be one of the registry.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`](crate::failure::Failure::Usage) if there is none.
+    pub fn find_model(&mut self, registry: &Registry) -> crate::failure::Result<()> {
+        let found = self
+            .model_name
+            .as_deref()
+            .map(|name| model(name, registry))
+            .transpose();
+        self.model =
+            found.map_err(|error| crate::failure::Failure::Usage(format!("invalid --model: {error}")))?;
+        Ok(())
+    }
+
     /// The data model asked for.
     #[must_use]
     pub fn model(&self) -> Option<Model> {
@@ -255,11 +273,11 @@ impl JudgeOptions {
 }
 
 /// A built-in model, a registered checker, or a user's program.
-fn model(name: &str) -> Result<Model, String> {
+fn model(name: &str, registry: &Registry) -> Result<Model, String> {
     if let Some(model) = crate::user_workload::model_at(name) {
         return Ok(model);
     }
-    let checkers = registry().checkers();
+    let checkers = registry.checkers();
     if let Some(checker) = checkers.iter().find(|checker| checker.name() == name) {
         return Ok(Model::Custom(*checker));
     }

@@ -209,9 +209,12 @@ fn calls(read: &Imported) -> &[Call] {
 
 /// Where a call of a run was asked for. The client of a thread has one read mode for ever, and one node unless clients move on.
 pub(super) fn place(call: &Call, test: &Test) -> Place {
-    let place = test.threads.get(process(call) as usize % test.concurrency.max(1));
-    let node = place.filter(|_| test.move_every.is_none());
-    let node = node.and_then(|place| test.nodes.iter().position(|node| *node == place.node));
+    let place = test
+        .load
+        .threads
+        .get(process(call) as usize % test.load.concurrency.max(1));
+    let node = place.filter(|_| test.options.move_every.is_none());
+    let node = node.and_then(|place| test.cluster.nodes.iter().position(|node| *node == place.node));
     let mode = place.and_then(|place| {
         test.read_modes
             .iter()

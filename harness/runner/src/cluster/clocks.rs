@@ -33,11 +33,11 @@ pub(super) fn prepare(
         )
         .map_err(failed)?;
         // A reading by our supervisor or Maelstrom host must not confirm a fault.
-        if test.spec().is_some_and(|file| !file.processes.is_empty()) || test.maelstrom().is_some() {
+        if !test.spec().processes.is_empty() || test.maelstrom().is_some() {
             clock.exempt_first_program();
         }
         if skews_virtual {
-            if test.schedule.kinds().contains(&FaultKind::Drift) {
+            if test.faults.schedule.kinds().contains(&FaultKind::Drift) {
                 clock.set_slowest_rate(1.0 - DRIFT);
             }
             return Ok(Some(ClockControl::of_virtual(clock)));

@@ -12,12 +12,13 @@ use super::{external, nodes};
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::store::RunDirectory;
+use splitbrain_systems::TestedSystem;
 
 /// What a run must know before its cluster exists.
 #[derive(Debug)]
 pub(crate) struct Kind {
     /// Creates the cluster, without starting it.
-    pub(crate) build: fn(&Test, &'static dyn System, &RunDirectory) -> Result<Cluster>,
+    pub(crate) build: fn(&Test, &TestedSystem, &RunDirectory) -> Result<Cluster>,
     /// Whether the nodes run in the sandbox, which shows their processes and removes every fault when it ends.
     pub(crate) is_sandboxed: bool,
     /// How long a fault may take beyond its schedule, unless only its triggers and actions delay it.

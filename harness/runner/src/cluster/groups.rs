@@ -13,6 +13,7 @@ use splitbrain_systems::{FORMED, GroupPlan, NodeAddrs, Task, state_dir};
 use crate::config::groups::{driver, node};
 use crate::config::test_file::Test;
 use crate::failure::Result;
+use splitbrain_drivers::SharedDriver;
 
 /// A group without clients.
 #[derive(Debug)]
@@ -26,7 +27,7 @@ pub(crate) struct Group {
     pub(crate) after_forming: Vec<Task>,
     pub(crate) logs: Vec<(Node, PathBuf)>,
     pub(crate) fails_over: bool,
-    pub(crate) driver: Option<&'static dyn Driver>,
+    pub(crate) driver: Option<SharedDriver>,
     pub(crate) has_leader: bool,
 }
 
@@ -35,11 +36,14 @@ impl Group {
     pub(super) fn new(test: &Test, plan: GroupPlan, logs: &Path) -> Result<Self> {
         let (driver, has_leader) = driver(test, &plan, logs)?.unzip();
         // It is in use until this process exits.
-        let driver = driver.map(|driver| &*Box::leak(Box::new(driver)) as &'static dyn Driver);
+        let driver = driver.map(SharedDriver::from);
         let at = |id: &_| {
             let at = NodeAddrs::at(*id, address(node(id)).into());
             NodeAddrs {
-                client: SocketAddr::new(at.client.ip(), driver.map_or(at.client.port(), Driver::port)),
+                client: SocketAddr::new(
+                    at.client.ip(),
+                    driver.as_deref().map_or(at.client.port(), Driver::port),
+                ),
                 ..at
             }
         };

@@ -87,7 +87,7 @@ fn settings(test: &Test, table: Maelstrom, run: &Path, clock: Clock) -> Settings
             LatencyDistribution::Exponential => Latency::Exponential(table.latency_ms),
         },
         greeting,
-        repeats_bodies: test.shown_logs.received,
+        repeats_bodies: test.options.shown_logs.received,
         names,
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn nodes_with_clients(test: &Test, follow_leader: bool) -> Vec<Node> 
         .into_iter()
         .filter(|place| !test.is_spare(place.node))
     {
-        let indexes = match test.move_every {
+        let indexes = match test.options.move_every {
             Some(_) => layout.nodes_asked(place.read_mode),
             None => place.node..place.node + 1,
         };

@@ -16,6 +16,7 @@ use super::view::{View, ask};
 use crate::config::profile::Profile;
 use crate::config::time_scale::TimeScale;
 use crate::recording::Recovery;
+use splitbrain_systems::TestedSystem;
 
 /// After this time a bundled system counts as never recovering. Its elections take less than a second.
 const NEVER: Duration = Duration::from_secs(30);
@@ -42,7 +43,7 @@ pub(crate) struct Limits {
 }
 
 /// The time after which a cluster that took `start_up` to start counts as never recovering.
-pub(crate) fn recovery_time(system: &dyn System, scale: &TimeScale, start_up: Duration) -> Duration {
+pub(crate) fn recovery_time(system: &TestedSystem, scale: &TimeScale, start_up: Duration) -> Duration {
     let timeout = scale.recovery_timeout(start_up);
     scale
         .recovery_time
@@ -54,7 +55,7 @@ pub(crate) fn recovery_time(system: &dyn System, scale: &TimeScale, start_up: Du
 
 impl Limits {
     /// The limits for a cluster that took `start_up` to start, after a `load` of that duration.
-    pub(crate) fn new(system: &dyn System, scale: &TimeScale, start_up: Duration, load: Duration) -> Self {
+    pub(crate) fn new(system: &TestedSystem, scale: &TimeScale, start_up: Duration, load: Duration) -> Self {
         let timeout = scale.recovery_timeout(start_up);
         let never = recovery_time(system, scale, start_up);
         let timeout = match Profile::of(system).has_known_speed {
@@ -84,8 +85,8 @@ impl Limits {
 }
 
 /// Whether a node that reports too little progress is certainly behind.
-fn has_exact_status(system: &dyn System) -> bool {
-    system.spec().is_none_or(|spec| spec.exact_versions)
+fn has_exact_status(system: &TestedSystem) -> bool {
+    system.spec().exact_versions
 }
 
 /// Waits until the first `members` nodes have converged.
@@ -93,7 +94,7 @@ pub(crate) async fn recover(
     view: &View,
     members: usize,
     cluster: &Cluster,
-    system: &dyn System,
+    system: &TestedSystem,
     limits: Limits,
 ) -> Recovery {
     let (began, mut target) = (Instant::now(), None);
@@ -171,10 +172,14 @@ pub(crate) async fn recover(
 
 /// A node that rejects the driver, for example its login, is running, and may well serve other clients. So may a leader that is too slow
 /// for the regular status requests. The second value is set for a rejection.
-async fn inconclusive_reason(view: &View, cluster: &Cluster, system: &dyn System) -> Option<(String, bool)> {
+async fn inconclusive_reason(
+    view: &View,
+    cluster: &Cluster,
+    system: &TestedSystem,
+) -> Option<(String, bool)> {
     for at in cluster.initial_members() {
         let limit = PROBE_INTERVAL.max(2 * view.status_timeout(at));
-        match ask(cluster.driver(), view.has_leader, *at, limit).await {
+        match ask(&**cluster.driver(), view.has_leader, *at, limit).await {
             Err(StatusError::Rejected(why)) => {
                 return Some((format!("the driver cannot use {}: {why}", at.id), true));
             }
@@ -205,7 +210,7 @@ async fn silence(view: &View, cluster: &Cluster) -> String {
     /// A client program may have to start first.
     const TIMEOUT: Duration = Duration::from_secs(5);
     if let Some(at) = cluster.initial_members().first() {
-        match ask(cluster.driver(), view.has_leader, *at, TIMEOUT).await {
+        match ask(&**cluster.driver(), view.has_leader, *at, TIMEOUT).await {
             Err(StatusError::Rejected(why)) => return format!("the driver cannot use {}: {why}", at.id),
             Err(error) => {
                 return format!(
@@ -228,13 +233,17 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     /// The timeout and the total wait in seconds, whether that is final, and whether a late recovery passes.
     fn limits(options: &str) -> (u64, u64, bool, bool) {
-        let test =
-            configure(TestOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap();
+        let test = configure(
+            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+            &Registry::default(),
+        )
+        .unwrap();
         let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
-        let limits = Limits::new(system, &scale, Duration::from_secs(1), test.time_limit.0);
+        let limits = Limits::new(system, &scale, Duration::from_secs(1), test.load.time_limit.0);
         (
             limits.timeout.as_secs(),
             limits.total.as_secs(),

@@ -22,6 +22,7 @@ use super::status_timeout::StatusTimeout;
 use super::supervisor;
 use crate::history::Clock;
 use crate::recording::{Comparison, Journal, Mismatch};
+use splitbrain_drivers::SharedDriver;
 
 /// The interval between status requests to a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -428,7 +429,7 @@ impl View {
 pub(crate) struct Watched {
     pub(crate) at: NodeAddrs,
     /// The driver that requests its status, if any.
-    pub(crate) driver: Option<&'static dyn Driver>,
+    pub(crate) driver: Option<SharedDriver>,
     /// The view that has it, and its position there.
     pub(crate) view: Arc<View>,
     pub(crate) index: usize,
@@ -519,7 +520,7 @@ async fn observe(cluster: Arc<Cluster>, node: &Watched) -> (Option<Observation>,
             false => Ok(status),
         }
     };
-    if let Some(driver) = node.driver.filter(|_| !is_removed)
+    if let Some(driver) = node.driver.as_deref().filter(|_| !is_removed)
         && let Ok(status) = confirmed(driver).await
     {
         if status.role == Role::Leader && driver.routes_requests() && cluster.with_clients().contains(&at) {

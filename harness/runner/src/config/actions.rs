@@ -3,18 +3,20 @@
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultSpec, Schedule};
 use splitbrain_systems::System;
 
+use crate::config::registry::Registry;
 use crate::failure::{Failure, Result, contradiction};
 use crate::names;
 use splitbrain_nemesis::schedule::Target;
+use splitbrain_systems::TestedSystem;
 
 /// Rejects a value of `--nemesis` that names an action without its type.
 ///
 /// # Errors
 /// [`Failure::Usage`] with the correct spelling.
-pub fn reject_bare_actions(wanted: &[String], system: &dyn System) -> Result<()> {
+pub fn reject_bare_actions(wanted: &[String], system: &TestedSystem, registry: &Registry) -> Result<()> {
     let is_action = |name: &&String| {
-        system.properties().actions.iter().any(|it| it.name == *name)
-            && FaultKind::all().iter().all(|kind| kind.name() != *name)
+        system.properties().actions.iter().any(|it| it.name == **name)
+            && registry.fault_kinds().iter().all(|kind| kind.name() != *name)
     };
     match wanted.iter().find(is_action) {
         Some(name) => Err(Failure::Usage(format!(
@@ -29,7 +31,7 @@ pub fn reject_bare_actions(wanted: &[String], system: &dyn System) -> Result<()>
 ///
 /// # Errors
 /// [`Failure::Usage`] if the system has no such action.
-pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Result<()> {
+pub(super) fn name_actions(schedule: &mut Schedule, system: &TestedSystem) -> Result<()> {
     let actions = system.properties().actions;
     let mut turn = None;
     for fault in &mut schedule.events {
@@ -44,14 +46,14 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &dyn System) -> Resu
             )));
         } else if *name == *ANY_ACTION {
             let turn = turn.get_or_insert(fault.seed % actions.len() as u64);
-            fault.variant = FaultSpec::action(actions[*turn as usize % actions.len()].name);
+            fault.variant = FaultSpec::action(&actions[*turn as usize % actions.len()].name);
             *turn += 1;
         } else {
             names::find(
                 &format!("action of {}", system.name()),
                 &name,
                 actions,
-                |action| action.name,
+                |action| &action.name,
             )?;
         }
     }
@@ -69,8 +71,10 @@ mod tests {
 
     #[test]
     fn an_action_without_its_type_gets_the_correct_spelling() {
-        let etcd = catalog::system("etcd").unwrap();
-        let check = |name: &str| reject_bare_actions(&[name.to_owned()], etcd).map_err(|it| it.to_string());
+        let etcd = Registry::default().system("etcd").unwrap();
+        let check = |name: &str| {
+            reject_bare_actions(&[name.to_owned()], &etcd, &Registry::default()).map_err(|it| it.to_string())
+        };
         assert!(check("compact").unwrap_err().contains("--nemesis action:compact"));
         assert_eq!(check("kill"), Ok(()));
     }

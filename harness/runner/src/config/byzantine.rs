@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{ReadModeInfo, System};
+use splitbrain_systems::{OfferedMode, System};
 
 use super::test_file::Test;
 use crate::failure::Result;
 use crate::failure::contradiction;
 use crate::output;
 use splitbrain_nemesis::schedule::Target;
+use splitbrain_systems::TestedSystem;
 
 /// Refuses the fault where no node of the system can be told to lie.
-pub(super) fn nodes_can_lie(system: &dyn System, nemesis: &[FaultKind]) -> Result<()> {
+pub(super) fn nodes_can_lie(system: &TestedSystem, nemesis: &[FaultKind]) -> Result<()> {
     match nemesis.contains(&FaultKind::Traitor) && !system.is_bundled() {
         true => Err(contradiction(format!(
             "the fault traitor is impossible with {}: only bundled systems have a Byzantine mode; omit the \
@@ -29,13 +30,16 @@ pub(super) fn nodes_can_lie(system: &dyn System, nemesis: &[FaultKind]) -> Resul
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if one was asked for whose claim does not.
 pub fn without_trust_in_nodes(
-    system: &dyn System,
-    modes: Vec<&'static ReadModeInfo>,
+    system: &TestedSystem,
+    modes: Vec<OfferedMode>,
     were_asked_for: bool,
-) -> Result<Vec<&'static ReadModeInfo>> {
-    let (trusting, others): (Vec<&ReadModeInfo>, Vec<&ReadModeInfo>) = modes
-        .into_iter()
-        .partition(|mode| system.properties().modes_that_trust_nodes.contains(&mode.name));
+) -> Result<Vec<OfferedMode>> {
+    let (trusting, others): (Vec<_>, Vec<_>) = modes.into_iter().partition(|mode| {
+        system
+            .properties()
+            .modes_that_trust_nodes
+            .contains(&mode.name.as_str())
+    });
     for mode in &trusting {
         if were_asked_for {
             return Err(contradiction(format!(
@@ -54,7 +58,7 @@ pub fn without_trust_in_nodes(
 
 /// That nothing is promised where so many of the voters lie, if so.
 #[must_use]
-pub fn unpromised(system: &dyn System, liars: usize, voters: usize) -> Option<String> {
+pub fn unpromised(system: &TestedSystem, liars: usize, voters: usize) -> Option<String> {
     let borne = (system.properties().byzantine_nodes_max)(voters);
     (liars > borne).then(|| {
         let bears = match borne {
@@ -75,7 +79,7 @@ pub fn unpromised(system: &dyn System, liars: usize, voters: usize) -> Option<St
 pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
     let voters = test.layout().voters;
     let (mut drawn, mut named) = (0, BTreeSet::<Node>::new());
-    for event in &test.schedule.events {
+    for event in &test.faults.schedule.events {
         match event.variant.target() {
             Target::Traitor(variant) if event.nodes.is_empty() => {
                 drawn = drawn.max(variant.liars(voters));
@@ -93,12 +97,15 @@ pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::registry::Registry;
 
     #[test]
     fn the_command_keeps_the_claim_that_allows_a_trusting_read_mode() {
         let test = |command: &str| {
             let options = TestOptions::from_command(command);
-            options.and_then(configure).unwrap()
+            options
+                .and_then(|options| configure(options, &Registry::default()))
+                .unwrap()
         };
         let first = test(
             "splitbrain run --system pbft --nemesis traitor --read-mode read-only --consistency linearizable",
@@ -111,7 +118,8 @@ mod tests {
 
     #[test]
     fn what_a_system_does_not_bear_is_told() {
-        let told = |name, liars, voters| unpromised(catalog::system(name).unwrap(), liars, voters);
+        let told =
+            |name, liars, voters| unpromised(&Registry::default().system(name).unwrap(), liars, voters);
         assert_eq!(
             told("raft", 1, 5).unwrap(),
             "1 of 5 nodes were Byzantine, and raft tolerates none"
@@ -127,7 +135,9 @@ mod tests {
     fn a_test_tells_whether_too_many_will_lie() {
         let is_promised = |line: &str| {
             let options = TestOptions::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
-            unpromised_by(&configure(options).unwrap()).unwrap().is_none()
+            unpromised_by(&configure(options, &Registry::default()).unwrap())
+                .unwrap()
+                .is_none()
         };
         assert!(is_promised("--system pbft --nemesis traitor"));
         assert!(!is_promised("--system pbft --nemesis traitor:third"));
@@ -138,7 +148,7 @@ mod tests {
     #[test]
     fn foreign_systems_refuse_the_fault_with_the_reason() {
         let refused = |name| {
-            let refused = nodes_can_lie(catalog::system(name).unwrap(), &[FaultKind::Traitor]);
+            let refused = nodes_can_lie(&Registry::default().system(name).unwrap(), &[FaultKind::Traitor]);
             refused.map_err(|failure| failure.to_string())
         };
         assert!(refused("etcd").unwrap_err().contains("impossible with etcd"));
@@ -147,13 +157,13 @@ mod tests {
 
     #[test]
     fn a_mode_that_trusts_all_nodes_is_left_out_or_refused() {
-        let pbft = catalog::system("pbft").unwrap();
-        let modes = || pbft.read_modes().iter().collect::<Vec<_>>();
-        let left: Vec<_> = without_trust_in_nodes(pbft, modes(), false).unwrap();
+        let pbft = Registry::default().system("pbft").unwrap();
+        let modes = || pbft.read_modes().to_vec();
+        let left: Vec<_> = without_trust_in_nodes(&pbft, modes(), false).unwrap();
         assert_eq!(
-            left.iter().map(|mode| mode.name).collect::<Vec<_>>(),
+            left.iter().map(|mode| mode.name.clone()).collect::<Vec<_>>(),
             ["log", "local"]
         );
-        assert!(without_trust_in_nodes(pbft, modes(), true).is_err());
+        assert!(without_trust_in_nodes(&pbft, modes(), true).is_err());
     }
 }

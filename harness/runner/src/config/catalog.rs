@@ -10,16 +10,17 @@ use splitbrain_drivers::settings::SettingError;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Scope};
 use splitbrain_systems::compose::is_compose_file;
 use splitbrain_systems::{
-    Install, MutantInfo, Properties, REGISTER, ReadModeInfo, System, SystemSpec, catalog_spec,
+    Install, MutantInfo, OfferedMode, Properties, REGISTER, System, SystemSpec, catalog_spec,
 };
 
-use super::registry::registry;
+use super::registry::Registry;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::fetch::newest;
 use crate::names;
 use crate::user_workload;
 use crate::workload::{WORKLOADS, Workload};
+use splitbrain_systems::TestedSystem;
 
 /// The system where none is asked for.
 pub const SYSTEM_DEFAULT: &str = "raft";
@@ -29,63 +30,10 @@ pub const WORKLOAD_DEFAULT: &str = REGISTER;
 const OTHERS: &str = "to test any other system, describe it in a system file: splitbrain init (see docs/guides/your-own-system.md)";
 /// What distinguishes a system file from the built-in system of the same name. No file's `name` can contain it.
 pub const FILE_SUFFIX: &str = ".toml";
-/// How it is said that there shall be no faults.
-const NO_NEMESIS: &str = "none";
-
-/// The system of this name, which may tell a released version (`etcd@3.4.16`, `etcd@newest`), or the one that this file describes.
-/// A bare name never means a system file; for the system of a run, use [`super::test_file::Test::system`].
-///
-/// # Errors
-/// [`Failure::Usage`] if there is none, with the known ones, or if the file describes none.
-pub fn system(name: &str) -> Result<&'static dyn System> {
-    if names_a_file(name) {
-        return own_system(Path::new(name));
-    }
-    let newest = newest::resolved(name)?;
-    let name = newest.as_deref().unwrap_or(name);
-    let base = name.split('@').next().unwrap_or(name);
-    if let Some(file) = catalog_spec(name).filter(|_| !registry().replaces(base)) {
-        return of_spec(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
-    }
-    if base != name {
-        let versioned = registry()
-            .systems()
-            .iter()
-            .filter(|it| !it.properties().program.releases().is_empty());
-        return Err(Failure::Usage(format!(
-            "`{name}`: no version of {base} can be downloaded; versions are available for {}",
-            Vec::from_iter(versioned.map(|it| it.name())).join(", ")
-        )));
-    }
-    if let Some(system) = registry().registered(name) {
-        return Ok(system);
-    }
-    names::find("system", name, registry().systems(), |system| system.name())
-        .copied()
-        .map_err(|failure| Failure::Usage(format!("{failure}\n  {OTHERS}")))
-}
 
 /// The argument that [`system`] resolves to this system: its file if it has one, else its name.
-pub fn reference(system: &dyn System) -> String {
-    match system.spec() {
-        Some(own) => own.reference(),
-        None => system.name().to_owned(),
-    }
-}
-
-/// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
-pub fn distinct(system: &dyn System, label: &str) -> String {
-    // Failure signatures contain the label, and never had a suffix for the catalog's systems that use `install`.
-    let is_built_in = |other: &dyn System| other.spec().is_none_or(|file| file.install.is_none());
-    let is_namesake = system.spec().and_then(SystemSpec::path).is_some()
-        && registry()
-            .systems()
-            .iter()
-            .any(|other| other.name() == system.name() && is_built_in(*other));
-    match is_namesake {
-        true => format!("{label}{FILE_SUFFIX}"),
-        false => label.to_owned(),
-    }
+pub fn reference(system: &TestedSystem) -> String {
+    system.spec().reference()
 }
 
 /// The error for two files that give their systems the same name, in a command that reports by name.
@@ -102,20 +50,6 @@ pub fn names_a_file(system: &str) -> bool {
     extension.is_some_and(|extension| extension == "toml")
         || is_compose_file(Path::new(system))
         || system.starts_with('/')
-}
-
-/// What `raft`, `raft/commit-older-term` or a file names: a system, and perhaps a bug to plant into it.
-///
-/// # Errors
-/// [`Failure::Usage`] if there is no such system or planted bug.
-pub fn subject(text: &str) -> Result<(&'static dyn System, Option<&'static MutantInfo>)> {
-    match text.split_once('/') {
-        Some((name, _)) if !names_a_file(text) => {
-            let system = system(name)?;
-            Ok((system, Some(mutant(system, text)?)))
-        }
-        _ => Ok((system(text)?, None)),
-    }
 }
 
 /// Reads a system file or a compose file. References to secrets remain.
@@ -136,47 +70,6 @@ pub(super) fn read_spec(file: &Path) -> Result<SystemSpec> {
     }
 }
 
-/// The system that a file describes.
-fn own_system(file: &Path) -> Result<&'static dyn System> {
-    let own = super::secrets::references::restored(read_spec(file)?)?;
-    let system = of_spec(&own)?;
-    if own.has_workload() {
-        return Ok(system);
-    }
-    let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
-    let driver = system.properties().driver;
-    for (index, name) in own.workloads.iter().enumerate() {
-        let path = ["workloads", &index.to_string()];
-        let workload = workload(name).map_err(|error| invalid(&path, &error))?;
-        if !can_serve(driver, workload.requests_of.unwrap_or(workload.name)) {
-            let served = [driver.workloads(), driver.opt_in_workloads()]
-                .concat()
-                .join(", ");
-            let problem = format!(
-                "the {} driver cannot serve {name} with these settings; use only {served}",
-                driver.name()
-            );
-            return Err(invalid(&path, &problem));
-        }
-    }
-    let served = served(system);
-    let is_shown = |claim: &str| {
-        (served.iter()).any(|workload| workload.ops.is_some_and(|ops| ops.claims().contains(&claim)))
-    };
-    for (index, mode) in own.read_modes.iter().enumerate() {
-        if let Some(claim) = mode.claim.as_deref().filter(|claim| !is_shown(claim)) {
-            model(super::claims::split(claim).0)
-                .map_err(|error| invalid(&["read-mode", &index.to_string(), "claim"], &error))?;
-        }
-    }
-    if let Some(versions) = &own.versions {
-        versions
-            .parse::<VersionScope>()
-            .map_err(|error| invalid(&["versions"], &error))?;
-    }
-    Ok(system)
-}
-
 /// Whether a system file with this driver may list the workload.
 fn can_serve(driver: &dyn Driver, workload: &str) -> bool {
     driver.workloads().is_empty()
@@ -189,91 +82,8 @@ pub(super) fn invalid(file: &SystemSpec, path: &[&str], error: &dyn std::fmt::Di
     Failure::Usage(file.explain(&SettingError::at(path, error.to_string())))
 }
 
-/// The driver that a system file selects, without its settings.
-///
-/// # Errors
-/// [`Failure::Usage`] if it is unknown.
-pub(crate) fn driver(file: &SystemSpec) -> Result<&'static dyn Driver> {
-    let Some(client) = &file.client else {
-        return Ok(Properties::DEFAULT.driver);
-    };
-    let found = names::find("driver", client.driver(), registry().drivers(), |driver| {
-        driver.name()
-    });
-    found
-        .copied()
-        .map_err(|error| invalid(file, &["client", "driver"], &error))
-}
-
-/// Downloads what a run needs, including the default release of a server that is not installed and that no `program` replaces.
-///
-/// # Errors
-/// As [`fetch::provide`].
-pub fn provide(system: &dyn System, program: Option<&Path>) -> Result<()> {
-    fetch::provide_with(system, program)?;
-    for included in system.spec().map_or_else(Vec::new, SystemSpec::included) {
-        provide(of_spec(included)?, None)?;
-    }
-    match system.spec().and_then(SystemSpec::with_default_release) {
-        Some(release) if program.is_none() && system.properties().program.missing(None).is_some() => {
-            fetch::provide(of_spec(&release)?)
-        }
-        _ => Ok(()),
-    }
-}
-
-/// The system that a file describes. It fails if a template is invalid, or the file does not fit its driver.
-pub(crate) fn of_spec(file: &SystemSpec) -> Result<&'static dyn System> {
-    let driver = driver(file)?;
-    let what = format!("read mode of the {} driver", driver.name());
-    for (index, mode) in file
-        .read_modes
-        .iter()
-        .enumerate()
-        .filter(|_| !driver.read_modes().is_empty() && !file.has_workload())
-    {
-        names::find(&what, &mode.name, driver.read_modes(), |mode| mode.name)
-            .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
-    }
-    let packages = file.install.as_ref().map(Install::packages).transpose();
-    let system = packages.and_then(|_| file.register(driver, file.package_directory().as_deref()));
-    system.map_err(|error| Failure::Usage(file.explain(&error)))
-}
-
-/// The read modes of these names, each once, in the order given; all where none is named.
-///
-/// # Errors
-/// [`Failure::Usage`] if the system lacks one, with those that it has.
-pub fn read_modes(system: &dyn System, wanted: &[String]) -> Result<Vec<&'static ReadModeInfo>> {
-    if wanted.is_empty() {
-        return Ok(system.read_modes().iter().collect());
-    }
-    let what = format!("read mode of {}", system.name());
-    let mut modes: Vec<&ReadModeInfo> = Vec::new();
-    for name in wanted {
-        let mode = names::find(&what, name.trim(), system.read_modes(), |mode| mode.name)
-            .map_err(|failure| with_owner(failure, name.trim()))?;
-        if !modes.contains(&mode) {
-            modes.push(mode);
-        }
-    }
-    Ok(modes)
-}
-
-/// Says so where a read mode is one of another system.
-fn with_owner(failure: Failure, name: &str) -> Failure {
-    let has = |system: &&&dyn System| system.read_modes().iter().any(|mode| mode.name == name);
-    match registry().systems().iter().find(has) {
-        Some(owner) => Failure::Usage(format!(
-            "{failure}\n  `{name}` is a read mode of {}",
-            owner.name()
-        )),
-        None => failure,
-    }
-}
-
 /// How a system counts the versions that it reports, where that is said.
-pub fn versions(system: &dyn System) -> Option<VersionScope> {
+pub fn versions(system: &TestedSystem) -> Option<VersionScope> {
     let known = |name: &str| {
         name.parse()
             .expect("a system's file was checked, and what the program says of others is known")
@@ -295,46 +105,6 @@ pub fn model(name: &str) -> Result<Consistency> {
     .copied()
 }
 
-/// The planted bug of `system` that is written `NAME`, or `SYSTEM/NAME`.
-///
-/// # Errors
-/// [`Failure::Usage`] if there is none, or it is one of another system.
-pub fn mutant(system: &dyn System, text: &str) -> Result<&'static MutantInfo> {
-    let (owner, name) = match text.split_once('/') {
-        Some((owner, name)) if owner != system.name() => (
-            *names::find("system", owner, registry().systems(), |system| system.name())?,
-            name,
-        ),
-        Some((_, name)) => (system, name),
-        None => (system, text),
-    };
-    if owner.properties().mutants.is_empty() {
-        return Err(Failure::Usage(format!(
-            "{} has no mutants; only the bundled systems do (see `splitbrain list mutants`)",
-            owner.name()
-        )));
-    }
-    let named = |mutant: &MutantInfo| format!("{}/{}", owner.name(), mutant.name);
-    let all: Vec<(String, &MutantInfo)> = owner
-        .properties()
-        .mutants
-        .iter()
-        .map(|mutant| (named(mutant), mutant))
-        .collect();
-    let text = format!("{}/{name}", owner.name());
-    let (_, mutant) = names::find("mutant", &text, &all, |(name, _)| name)?;
-    if owner.name() == system.name() {
-        Ok(mutant)
-    } else {
-        let text = format!(
-            "contradiction: the mutant {text} does not belong to the system {}; test it with --system {}",
-            system.name(),
-            owner.name()
-        );
-        Err(Failure::Usage(text))
-    }
-}
-
 /// The system that is asked for; where none is, that of the planted bug `raft/commit-older-term`, or the usual one.
 #[must_use]
 pub fn asked_for<'a>(system: Option<&'a str>, mutant: Option<&'a str>) -> &'a str {
@@ -342,192 +112,313 @@ pub fn asked_for<'a>(system: Option<&'a str>, mutant: Option<&'a str>) -> &'a st
     system.or_else(owner).unwrap_or(SYSTEM_DEFAULT)
 }
 
-/// The workload of this name, which may be Maelstrom's.
-///
-/// # Errors
-/// [`Failure::Usage`] if there is none, with the known ones.
-pub fn workload(name: &str) -> Result<&'static Workload> {
-    match registry().workload(name) {
-        Some(workload) => Ok(workload),
-        None => names::find("workload", name, registry().workloads(), |workload| workload.name).copied(),
+impl Registry {
+    /// The system of this name, which may tell a released version (`etcd@3.4.16`, `etcd@newest`), or the one that this file describes.
+    /// A bare name never means a system file; for the system of a run, use [`super::test_file::Test::system`].
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is none, with the known ones, or if the file describes none.
+    pub fn system(&self, name: &str) -> Result<TestedSystem> {
+        if names_a_file(name) {
+            return self.own_system(Path::new(name));
+        }
+        let newest = newest::resolved(name)?;
+        let name = newest.as_deref().unwrap_or(name);
+        let base = name.split('@').next().unwrap_or(name);
+        if let Some(file) = catalog_spec(name).filter(|_| !self.replaces(base)) {
+            return self.of_spec(&file.map_err(|error| Failure::Usage(format!("`{name}`: {error}")))?);
+        }
+        if base != name {
+            let versioned = self
+                .systems()
+                .iter()
+                .filter(|it| !it.spec().releases().is_empty());
+            return Err(Failure::Usage(format!(
+                "`{name}`: no version of {base} can be downloaded; versions are available for {}",
+                Vec::from_iter(versioned.map(|it| it.name())).join(", ")
+            )));
+        }
+        if let Some(system) = self.registered(name) {
+            return Ok(system);
+        }
+        names::find("system", name, self.systems(), |system| system.name())
+            .cloned()
+            .map_err(|failure| Failure::Usage(format!("{failure}\n  {OTHERS}")))
     }
-}
 
-/// The workloads that a system serves, its default first.
-pub fn served(system: &dyn System) -> Vec<&'static Workload> {
-    if let Some(name) = system.spec().and_then(SystemSpec::own_workload) {
-        return vec![user_workload::declared(name, &BTreeSet::new())];
+    /// `label`, with a suffix if it stands for a system file that has the name of a built-in system.
+    pub fn distinct(&self, system: &TestedSystem, label: &str) -> String {
+        // Failure signatures contain the label, and never had a suffix for the catalog's systems that use `install`.
+        let is_built_in = |other: &TestedSystem| other.spec().install.is_none();
+        let is_namesake = system.spec().path().is_some()
+            && self
+                .systems()
+                .iter()
+                .any(|other| other.name() == system.name() && is_built_in(other));
+        match is_namesake {
+            true => format!("{label}{FILE_SUFFIX}"),
+            false => label.to_owned(),
+        }
     }
-    let mut served: Vec<&Workload> = match system.properties().workloads {
-        None => WORKLOADS.iter().collect(),
-        Some(names) => names
+
+    /// What `raft`, `raft/commit-older-term` or a file names: a system, and perhaps a bug to plant into it.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is no such system or planted bug.
+    pub fn subject(&self, text: &str) -> Result<(TestedSystem, Option<&'static MutantInfo>)> {
+        match text.split_once('/') {
+            Some((name, _)) if !names_a_file(text) => {
+                let system = self.system(name)?;
+                let mutant = self.mutant(&system, text)?;
+                Ok((system, Some(mutant)))
+            }
+            _ => Ok((self.system(text)?, None)),
+        }
+    }
+
+    /// The system that a file describes.
+    fn own_system(&self, file: &Path) -> Result<TestedSystem> {
+        let own = super::secrets::references::restored(read_spec(file)?)?;
+        let system = self.of_spec(&own)?;
+        if own.has_workload() {
+            return Ok(system);
+        }
+        let invalid = |path: &[&str], error: &dyn std::fmt::Display| invalid(&own, path, error);
+        let driver = system.properties().driver;
+        for (index, name) in own.workloads.iter().enumerate() {
+            let path = ["workloads", &index.to_string()];
+            let workload = self.workload(name).map_err(|error| invalid(&path, &error))?;
+            if !can_serve(driver, workload.requests_of.unwrap_or(workload.name)) {
+                let served = [driver.workloads(), driver.opt_in_workloads()]
+                    .concat()
+                    .join(", ");
+                let problem = format!(
+                    "the {} driver cannot serve {name} with these settings; use only {served}",
+                    driver.name()
+                );
+                return Err(invalid(&path, &problem));
+            }
+        }
+        let served = self.served(&system);
+        let is_shown = |claim: &str| {
+            (served.iter()).any(|workload| workload.ops.is_some_and(|ops| ops.claims().contains(&claim)))
+        };
+        for (index, mode) in own.read_modes.iter().enumerate() {
+            if let Some(claim) = mode.claim.as_deref().filter(|claim| !is_shown(claim)) {
+                model(super::claims::split(claim).0)
+                    .map_err(|error| invalid(&["read-mode", &index.to_string(), "claim"], &error))?;
+            }
+        }
+        if let Some(versions) = &own.versions {
+            versions
+                .parse::<VersionScope>()
+                .map_err(|error| invalid(&["versions"], &error))?;
+        }
+        Ok(system)
+    }
+
+    /// The driver that a system file selects, without its settings.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if it is unknown.
+    pub(crate) fn driver(&self, file: &SystemSpec) -> Result<&'static dyn Driver> {
+        let Some(client) = &file.client else {
+            return Ok(Properties::DEFAULT.driver);
+        };
+        let found = names::find("driver", client.driver(), self.drivers(), |driver| driver.name());
+        found
+            .copied()
+            .map_err(|error| invalid(file, &["client", "driver"], &error))
+    }
+
+    /// Downloads what a run needs, including the default release of a server that is not installed and that no `program` replaces.
+    ///
+    /// # Errors
+    /// As [`fetch::provide`].
+    pub fn provide(&self, system: &TestedSystem, program: Option<&Path>) -> Result<()> {
+        fetch::provide_with(system, program)?;
+        for included in system.spec().included() {
+            self.provide(&self.of_spec(included)?, None)?;
+        }
+        match system.spec().with_default_release() {
+            Some(release) if program.is_none() && system.properties().program.missing(None).is_some() => {
+                fetch::provide(&self.of_spec(&release)?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The system that a file describes. It fails if a template is invalid, or the file does not fit its driver.
+    pub(crate) fn of_spec(&self, file: &SystemSpec) -> Result<TestedSystem> {
+        let driver = self.driver(file)?;
+        let what = format!("read mode of the {} driver", driver.name());
+        for (index, mode) in file
+            .read_modes
             .iter()
-            .filter_map(|name| registry().workload(name))
-            .collect(),
-    };
-    for workload in registry().workloads() {
-        let is_served = |name| served.iter().any(|served| served.is_named(name));
-        if workload.requests_of.is_some_and(is_served) && !is_served(workload.name) {
-            served.push(workload);
+            .enumerate()
+            .filter(|_| !driver.read_modes().is_empty() && !file.has_workload())
+        {
+            names::find(&what, &mode.name, driver.read_modes(), |mode| mode.name)
+                .map_err(|error| invalid(file, &["read-mode", &index.to_string(), "name"], &error))?;
         }
+        let packages = file.install.as_ref().map(Install::packages).transpose();
+        let system = packages.and_then(|_| file.register(driver, file.package_directory().as_deref()));
+        system.map_err(|error| Failure::Usage(file.explain(&error)))
     }
-    served
-}
 
-/// The workload of this name, or the usual one of the system.
-///
-/// # Errors
-/// [`Failure::Usage`] if there is none, or the system does not serve it.
-pub fn workload_of(system: &dyn System, name: Option<&str>) -> Result<&'static Workload> {
-    let served = served(system);
-    let Some(name) = name else {
-        return Ok(served[0]);
-    };
-    if let Some(own) = system.spec().and_then(SystemSpec::own_workload) {
-        return names::find(&format!("workload of {}", system.name()), name, &[own], |it| it)
-            .map(|_| served[0]);
-    }
-    let workload = workload(name)?;
-    if served.iter().any(|served| served.name == workload.name) {
-        return Ok(workload);
-    }
-    let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
-    let driver = system.properties().driver;
-    let fix = match system.spec() {
-        Some(_) if !can_serve(driver, workload.name) => {
-            format!(
-                "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",
-                driver.name()
-            )
+    /// The read modes of these names, each once, in the order given; all where none is named.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if the system lacks one, with those that it has.
+    pub fn read_modes(&self, system: &TestedSystem, wanted: &[String]) -> Result<Vec<OfferedMode>> {
+        if wanted.is_empty() {
+            return Ok(system.read_modes().to_vec());
         }
-        Some(own) if own.path().is_some() => {
-            format!("; if it does, add it to `workloads` in {}", own.file.display())
+        let what = format!("read mode of {}", system.name());
+        let mut modes: Vec<OfferedMode> = Vec::new();
+        for name in wanted {
+            let mode = names::find(&what, name.trim(), system.read_modes(), |mode| &mode.name)
+                .map_err(|failure| self.with_owner(failure, name.trim()))?;
+            if !modes.contains(mode) {
+                modes.push(mode.clone());
+            }
         }
-        _ => String::new(),
-    };
-    Err(Failure::Usage(format!(
-        "{} does not support the workload {}, only {}{fix}",
-        system.name(),
-        workload.name,
-        names.join(", ")
-    )))
-}
+        Ok(modes)
+    }
 
-/// The variants that a name with a scope selects; `None` if it has no scope. The file pattern of a variant may contain `@`.
-fn scoped_faults(text: &str) -> Result<Option<Vec<FaultSpec>>> {
-    let Some((name, scope)) = text
-        .split_once('@')
-        .filter(|(name, _)| name.matches(':').count() < 2)
-    else {
-        return Ok(None);
-    };
-    let scope: Scope = scope.parse().map_err(Failure::Usage)?;
-    let chosen = faults(&[name.to_owned()])?;
-    let variants = match (chosen.kinds.first(), chosen.variants.is_empty()) {
-        (None, _) => {
+    /// Says so where a read mode is one of another system.
+    fn with_owner(&self, failure: Failure, name: &str) -> Failure {
+        let has = |system: &&TestedSystem| system.read_modes().iter().any(|mode| mode.name == name);
+        match self.systems().iter().find(has) {
+            Some(owner) => Failure::Usage(format!(
+                "{failure}\n  `{name}` is a read mode of {}",
+                owner.name()
+            )),
+            None => failure,
+        }
+    }
+
+    /// The planted bug of `system` that is written `NAME`, or `SYSTEM/NAME`.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is none, or it is one of another system.
+    pub fn mutant(&self, system: &TestedSystem, text: &str) -> Result<&'static MutantInfo> {
+        let (owner, name) = match text.split_once('/') {
+            Some((owner, name)) if owner != system.name() => (
+                names::find("system", owner, self.systems(), |system| system.name())?,
+                name,
+            ),
+            Some((_, name)) => (system, name),
+            None => (system, text),
+        };
+        if owner.properties().mutants.is_empty() {
             return Err(Failure::Usage(format!(
-                "`{text}` selects no fault; omit the scope"
+                "{} has no mutants; only the bundled systems do (see `splitbrain list mutants`)",
+                owner.name()
             )));
         }
-        (Some(kind), true) => kind.default_variants(),
-        (_, false) => Vec::from_iter(chosen.variants),
-    };
-    Ok(Some(variants.into_iter().map(|it| it.within(scope)).collect()))
-}
+        let named = |mutant: &MutantInfo| format!("{}/{}", owner.name(), mutant.name);
+        let all: Vec<(String, &MutantInfo)> = owner
+            .properties()
+            .mutants
+            .iter()
+            .map(|mutant| (named(mutant), mutant))
+            .collect();
+        let text = format!("{}/{name}", owner.name());
+        let (_, mutant) = names::find("mutant", &text, &all, |(name, _)| name)?;
+        if owner.name() == system.name() {
+            Ok(mutant)
+        } else {
+            let text = format!(
+                "contradiction: the mutant {text} does not belong to the system {}; test it with --system {}",
+                system.name(),
+                owner.name()
+            );
+            Err(Failure::Usage(text))
+        }
+    }
 
-/// Faults that were asked for by name.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct ChosenFaults {
-    /// The kinds, each once, in the order of the list of all.
-    pub kinds: Vec<FaultKind>,
-    /// The variants that are meant, of those kinds that are not meant whole.
-    pub variants: BTreeSet<FaultSpec>,
-}
+    /// The workload of this name, which may be Maelstrom's.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is none, with the known ones.
+    pub fn workload(&self, name: &str) -> Result<&'static Workload> {
+        match self.registered_workload(name) {
+            Some(workload) => Ok(workload),
+            None => names::find("workload", name, self.workloads(), |workload| workload.name).copied(),
+        }
+    }
 
-/// The faults of these names: a kind, as `partition`, or one variant of it, as `partition:halves`. Either may end with a scope, as in
-/// `partition@app/db`. `none` alone is no fault.
-///
-/// # Errors
-/// [`Failure::Usage`] if there is no such fault, or `none` is given among others.
-pub fn faults(wanted: &[String]) -> Result<ChosenFaults> {
-    let wanted: Vec<&str> = wanted.iter().map(|name| name.trim()).collect();
-    if wanted == [NO_NEMESIS] {
-        return Ok(ChosenFaults::default());
-    }
-    if wanted.contains(&NO_NEMESIS) {
-        let message = "contradiction: --nemesis none cannot be combined with faults";
-        return Err(Failure::Usage(message.to_owned()));
-    }
-    let (mut whole, mut variants) = (BTreeSet::new(), BTreeSet::new());
-    for text in wanted {
-        if let Some(scoped) = scoped_faults(text)? {
-            variants.extend(scoped);
-            continue;
+    /// The workloads that a system serves, its default first.
+    pub fn served(&self, system: &TestedSystem) -> Vec<&'static Workload> {
+        if let Some(name) = system.spec().own_workload() {
+            return vec![user_workload::declared(name, &BTreeSet::new())];
         }
-        let (kind, variant) = match text.split_once(':') {
-            Some((kind, variant)) => (kind, Some(variant)),
-            None => (text, None),
+        let mut served: Vec<&Workload> = match system.workloads() {
+            None => WORKLOADS.iter().collect(),
+            Some(names) => names
+                .iter()
+                .filter_map(|name| self.registered_workload(name))
+                .collect(),
         };
-        let kind = *names::find("fault", kind, &FaultKind::all(), |kind| kind.name())?;
-        let Some(variant) = variant else {
-            whole.insert(kind);
-            continue;
+        for workload in self.workloads() {
+            let is_served = |name| served.iter().any(|served| served.is_named(name));
+            if workload.requests_of.is_some_and(is_served) && !is_served(workload.name) {
+                served.push(workload);
+            }
+        }
+        served
+    }
+
+    /// The workload of this name, or the usual one of the system.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`] if there is none, or the system does not serve it.
+    pub fn workload_of(&self, system: &TestedSystem, name: Option<&str>) -> Result<&'static Workload> {
+        let served = self.served(system);
+        let Some(name) = name else {
+            return Ok(served[0]);
         };
-        if kind == FaultKind::Action {
-            // The name is checked against the system.
-            variants.extend(FaultSpec::named(kind, variant));
-            continue;
+        if let Some(own) = system.spec().own_workload() {
+            return names::find(&format!("workload of {}", system.name()), name, &[own], |it| it)
+                .map(|_| served[0]);
         }
-        if let Some(variant) = FaultSpec::named(kind, variant).filter(|it| it.corrupts_minority()) {
-            variants.insert(variant);
-            continue;
+        let workload = self.workload(name)?;
+        if served.iter().any(|served| served.name == workload.name) {
+            return Ok(workload);
         }
-        if FaultSpec::named(kind, variant) == Some(FaultSpec::LEADER_STALLS) {
-            return Err(Failure::Usage(format!(
-                "--nemesis cannot select {text}, which exceeds every bound on clock drift; put it in a --schedule file, or \
-                 run `splitbrain compare --scenario stalled-clock`"
-            )));
-        }
-        let mut known = kind.variants(usize::MAX);
-        known.extend(FaultSpec::WIPES.into_iter().filter(|it| it.kind() == kind));
-        let what = format!("variant of the fault {kind}");
-        let name = FaultSpec::named(kind, variant).map_or_else(|| variant.to_owned(), FaultSpec::name);
-        let known = Vec::from_iter(known.into_iter().map(|it| (it.name(), it)));
-        variants.insert(names::find(&what, &name, &known, |(name, _)| name)?.1);
+        let names: Vec<&str> = served.iter().map(|workload| workload.name).collect();
+        let driver = system.properties().driver;
+        let fix = match system.spec() {
+            own if own.has_file() && !can_serve(driver, workload.name) => {
+                format!(
+                    "; for the workloads of the {} driver and the settings that they need, see docs/reference/drivers.md",
+                    driver.name()
+                )
+            }
+            own if own.path().is_some() => {
+                format!("; if it does, add it to `workloads` in {}", own.file.display())
+            }
+            _ => String::new(),
+        };
+        Err(Failure::Usage(format!(
+            "{} does not support the workload {}, only {}{fix}",
+            system.name(),
+            workload.name,
+            names.join(", ")
+        )))
     }
-    if let Some(variant) = variants
-        .iter()
-        .find(|it| it.corrupts_minority() && whole.contains(&it.kind()))
-    {
-        return Err(Failure::Usage(format!(
-            "--nemesis corrupt-file does not include {}; name each variant that you want",
-            variant.name()
-        )));
-    }
-    let is_additional = |variant: &FaultSpec| variant.scope().is_some() || variant.erases_data();
-    variants.retain(|variant| !whole.contains(&variant.kind()) || is_additional(variant));
-    for kind in &whole {
-        if variants.iter().any(|variant| variant.kind() == *kind) {
-            variants.extend(kind.default_variants());
-        }
-    }
-    let is_chosen =
-        |kind: &FaultKind| whole.contains(kind) || variants.iter().any(|variant| variant.kind() == *kind);
-    Ok(ChosenFaults {
-        kinds: FaultKind::all().into_iter().filter(is_chosen).collect(),
-        variants,
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn with_client(driver: &str, mode: &str) -> Result<&'static dyn System> {
+    fn with_client(driver: &str, mode: &str) -> Result<TestedSystem> {
         let file = format!(
             "name = 'x'\ncommand = ['x']\nclient.driver = '{driver}'\nread-mode = [{{ name = '{mode}' }}]"
         );
-        of_spec(&toml::from_str(&file).unwrap())
+        Registry::default().of_spec(&toml::from_str(&file).unwrap())
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What the read modes of a run are held to: what their system claims of them or the user says, as far as the workload shows it.
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_systems::{Asked, ReadModeInfo, System};
+use splitbrain_systems::{Asked, OfferedMode, System};
 
 use super::catalog;
 use super::test_file::JudgedMode;
@@ -9,6 +9,7 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;
 use crate::workload::{Ops, Workload};
+use splitbrain_systems::TestedSystem;
 
 /// The suffix that limits the claim of a session model to one connection.
 pub(crate) const PER_CONNECTION: &str = "-per-connection";
@@ -22,8 +23,8 @@ pub(super) fn split(claim: &str) -> (&str, bool) {
 }
 
 /// Whether the claim of a read mode, or the user's `claim` that replaces it, is limited to one connection.
-fn is_per_connection(mode: &ReadModeInfo, claim: Option<&str>) -> bool {
-    split(claim.unwrap_or(mode.claim)).1
+fn is_per_connection(mode: &OfferedMode, claim: Option<&str>) -> bool {
+    split(claim.unwrap_or(&mode.claim)).1
 }
 
 /// The model that a claim or a result names, with or without the suffix `-per-connection`.
@@ -38,9 +39,9 @@ pub fn model_of(claim: &str) -> Option<Consistency> {
 /// # Errors
 /// [`Failure::Usage`] if there is no such claim, or nothing is left to judge.
 pub fn judged(
-    system: &dyn System,
+    system: &TestedSystem,
     workload: &Workload,
-    modes: &[&'static ReadModeInfo],
+    modes: &[OfferedMode],
     was_asked_for: bool,
     claim: Option<&str>,
 ) -> Result<Vec<JudgedMode>> {
@@ -64,10 +65,10 @@ pub fn judged(
         let own = of_workload(system, mode, workload);
         let per_connection = is_per_connection(mode, claim);
         let Some(claim) = overriding.or(own) else {
-            left_out.push(*mode);
+            left_out.push(mode.clone());
             continue;
         };
-        let own_scope = split(mode.claim).1;
+        let own_scope = split(&mode.claim).1;
         judged.push(JudgedMode {
             name: mode.name.to_owned(),
             claim: claim.to_owned(),
@@ -94,7 +95,7 @@ pub fn judged(
             claims.join(", ")
         )));
     }
-    let names: Vec<&str> = left_out.iter().map(|mode| mode.name).collect();
+    let names: Vec<&str> = left_out.iter().map(|mode| mode.name.as_str()).collect();
     output::note(&format!(
         "note: skipping read modes whose claims the workload {} cannot check: {}",
         workload.name,
@@ -119,7 +120,7 @@ pub fn named(workload: &Workload, name: &str) -> Result<&'static str> {
 
 /// Whether anything that the system claims can be judged by what the workload shows.
 #[must_use]
-pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
+pub fn can_judge(system: &TestedSystem, workload: &Workload) -> bool {
     let mut usable = system
         .read_modes()
         .iter()
@@ -128,67 +129,78 @@ pub fn can_judge(system: &dyn System, workload: &Workload) -> bool {
 }
 
 /// Drops the read modes that the system's driver cannot use in this workload. If that is all of them, [`judged`] reports it.
-pub fn keep_usable(system: &dyn System, modes: &mut Vec<&'static ReadModeInfo>, workload: &Workload) {
+pub fn keep_usable(system: &TestedSystem, modes: &mut Vec<OfferedMode>, workload: &Workload) {
     if modes.iter().any(|mode| is_usable(system, mode, workload)) {
         modes.retain(|mode| is_usable(system, mode, workload));
     }
 }
 
-fn is_usable(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> bool {
+fn is_usable(system: &TestedSystem, mode: &OfferedMode, workload: &Workload) -> bool {
     system
         .properties()
         .driver
-        .reads_in(mode.name, workload.requests_of.unwrap_or(workload.name))
+        .reads_in(&mode.name, workload.requests_of.unwrap_or(workload.name))
 }
 
-fn of_workload(system: &dyn System, mode: &ReadModeInfo, workload: &Workload) -> Option<&'static str> {
+fn of_workload(system: &TestedSystem, mode: &OfferedMode, workload: &Workload) -> Option<&'static str> {
     match workload.ops {
-        None => catalog::model(split(mode.claim).0).ok().map(|model| model.name()),
+        None => catalog::model(split(&mode.claim).0)
+            .ok()
+            .map(|model| model.name()),
         Some(ops) => of_ops(system, mode, ops),
     }
 }
 
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
-fn of_ops(system: &dyn System, mode: &ReadModeInfo, ops: &Ops) -> Option<&'static str> {
+fn of_ops(system: &TestedSystem, mode: &OfferedMode, ops: &Ops) -> Option<&'static str> {
     let own = system
         .spec()
-        .and_then(|own| own.read_modes.iter().find(|own| own.name == mode.name));
+        .read_modes
+        .iter()
+        .find(|own| system.spec().name == mode.name);
     match own {
         Some(own) if own.claim.is_none() => Some(ops.claim),
         None if system.properties().is_eventual => Some(ops.claim),
-        _ if system.properties().register_only_modes.contains(&mode.name) => None,
-        _ => (ops.held_to(mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
+        _ if system
+            .properties()
+            .register_only_modes
+            .contains(&mode.name.as_str()) =>
+        {
+            None
+        }
+        _ => (ops.held_to(&mode.claim)).or_else(|| ops.held_to((system.properties().fallback_claim)(mode)?)),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::registry::Registry;
 
     #[test]
     fn a_store_whose_nodes_agree_in_the_end_is_held_to_that() {
-        let gossip = catalog::system("gossip").unwrap();
-        let modes: Vec<&ReadModeInfo> = gossip.read_modes().iter().collect();
+        let gossip = Registry::default().system("gossip").unwrap();
+        let modes = gossip.read_modes().to_vec();
         for (workload, claim) in [
             ("register", "monotonic-per-node"),
             ("set", "eventual"),
             ("pn-counter", "eventual"),
             ("unique-ids", "own-rule"),
         ] {
-            let workload = catalog::workload_of(gossip, Some(workload)).unwrap();
-            let judged = judged(gossip, workload, &modes, false, None).unwrap();
+            let workload = Registry::default().workload_of(&gossip, Some(workload)).unwrap();
+            let judged = judged(&gossip, workload, &modes, false, None).unwrap();
             assert_eq!(judged[0].claim, claim, "{}", workload.name);
         }
-        assert!(catalog::workload_of(gossip, Some("queue")).is_err());
+        assert!(Registry::default().workload_of(&gossip, Some("queue")).is_err());
     }
 
     #[test]
     fn a_mode_for_registers_is_left_out_of_other_workloads() {
-        let pbft = catalog::system("pbft").unwrap();
-        let modes: Vec<&ReadModeInfo> = pbft.read_modes().iter().collect();
+        let pbft = Registry::default().system("pbft").unwrap();
+        let modes = pbft.read_modes().to_vec();
         let names = |workload| -> Vec<String> {
-            let workload = catalog::workload_of(pbft, Some(workload)).unwrap();
-            let judged = judged(pbft, workload, &modes, false, None).unwrap();
+            let workload = Registry::default().workload_of(&pbft, Some(workload)).unwrap();
+            let judged = judged(&pbft, workload, &modes, false, None).unwrap();
             judged.into_iter().map(|mode| mode.name).collect()
         };
         assert_eq!(names("register"), ["log", "read-only", "local"]);

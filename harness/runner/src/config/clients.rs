@@ -9,6 +9,7 @@ use super::test_file::JudgedMode;
 use crate::failure::{Result, contradiction};
 use crate::units::{CONCURRENCY_MAX, Concurrency, Span};
 use crate::workload::{Mix, Placement, Spacing, Weights, Workload};
+use splitbrain_systems::TestedSystem;
 
 /// The most keys of a workload that reads all of them in one request.
 const KEYS_MAX: usize = 1000;
@@ -18,20 +19,19 @@ const RATE_MIN: f64 = 0.001;
 const RATE_MAX: f64 = 1e7;
 
 /// The operation timeout in the system's file, or the default one.
-pub fn usual_op_timeout(system: &dyn System) -> Result<Span> {
+pub fn usual_op_timeout(system: &TestedSystem) -> Result<Span> {
     let file = system.spec();
-    let default = match file.and_then(SystemSpec::as_maelstrom) {
+    let default = match file.as_maelstrom() {
         Some(_) => MAELSTROM_OP_TIMEOUT,
         None => OP_TIMEOUT_DEFAULT,
     };
-    let stated = file.and_then(|file| Some((file, file.op_timeout.as_ref()?)));
-    stated.map_or(Ok(default), |(file, text)| {
+    file.op_timeout.as_ref().map_or(Ok(default), |text| {
         text.parse()
             .map_err(|error| catalog::invalid(file, &["op-timeout"], &error))
     })
 }
 
-pub(super) fn mix(options: &TestOptions, system: &dyn System, workload: &Workload) -> Result<Mix> {
+pub(super) fn mix(options: &TestOptions, system: &TestedSystem, workload: &Workload) -> Result<Mix> {
     let mut default = (workload.mix)();
     if !system.properties().has_cas {
         default.weights.cas = 0;
@@ -88,13 +88,13 @@ pub(super) fn rate_max(workload: &Workload, time_limit: Span) -> Option<f64> {
 }
 
 /// The default rate in operations per second; `None` for a closed loop.
-pub fn usual_rate(system: &dyn System, workload: &Workload, time_limit: Option<Span>) -> Option<f64> {
+pub fn usual_rate(system: &TestedSystem, workload: &Workload, time_limit: Option<Span>) -> Option<f64> {
     let properties = system.properties();
     let max = time_limit
         .and_then(|limit| rate_max(workload, limit))
         .unwrap_or(f64::MAX);
     let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
-    let file = system.spec().filter(|file| !file.closed_loop);
+    let file = Some(system.spec()).filter(|file| !file.closed_loop);
     of_workload.or(file.and_then(SystemSpec::default_rate))
 }
 

@@ -10,16 +10,39 @@ use splitbrain_isolation::Level;
 use splitbrain_nemesis::schedule::FaultKind;
 
 use super::default_faults::ALL_FAULTS;
-use super::registry::registry;
+use super::registry::Registry;
+use clap::Command;
+use splitbrain_systems::TestedSystem;
+
+/// Adds the names of the registry to the arguments of a command and its subcommands.
+#[must_use]
+pub fn with_names(command: Command, registry: &Registry) -> Command {
+    let command = command.mut_args(|argument| {
+        let value = argument
+            .get_value_names()
+            .and_then(<[_]>::first)
+            .map(ToString::to_string);
+        let value = value.unwrap_or_default();
+        match (value.trim_end_matches(",…"), argument.get_long()) {
+            ("SYSTEM", _) => argument.add(system(registry.clone())),
+            ("FAULT", _) => argument.add(fault(registry.clone())),
+            ("WORKLOAD", _) => argument.add(workload(registry.clone())),
+            (_, Some("read-mode")) => argument.add(read_mode(registry.clone())),
+            (_, Some("mutant")) => argument.add(mutant(registry.clone())),
+            _ => argument,
+        }
+    });
+    command.mut_subcommands(|command| with_names(command, registry))
+}
 
 fn candidate(name: &str, about: &str) -> CompletionCandidate {
     CompletionCandidate::new(name).help(Some(about.to_owned().into()))
 }
 
 /// The systems, and files that may describe one.
-pub fn system() -> ArgValueCompleter {
-    ArgValueCompleter::new(|typed: &OsStr| {
-        let known = registry()
+fn system(registry: Registry) -> ArgValueCompleter {
+    ArgValueCompleter::new(move |typed: &OsStr| {
+        let known = registry
             .systems()
             .iter()
             .map(|system| candidate(system.name(), system.summary()));
@@ -32,9 +55,9 @@ pub fn system() -> ArgValueCompleter {
 }
 
 /// The kinds of fault; after `KIND:` its variants.
-pub fn fault() -> ArgValueCompleter {
-    ArgValueCompleter::new(|typed: &OsStr| {
-        let kinds = FaultKind::all().into_iter();
+fn fault(registry: Registry) -> ArgValueCompleter {
+    ArgValueCompleter::new(move |typed: &OsStr| {
+        let kinds = registry.fault_kinds().into_iter();
         match typed.to_string_lossy().split_once(':') {
             None => {
                 let all = candidate(ALL_FAULTS, "every fault that a correct system must tolerate");
@@ -65,17 +88,17 @@ fn beginning_with(
 }
 
 /// The ways to read, of all systems.
-pub fn read_mode() -> ArgValueCandidates {
-    ArgValueCandidates::new(|| {
-        let modes = registry().systems().iter().flat_map(|system| system.read_modes());
-        modes.map(|mode| candidate(mode.name, mode.how)).collect()
+fn read_mode(registry: Registry) -> ArgValueCandidates {
+    ArgValueCandidates::new(move || {
+        let modes = registry.systems().iter().flat_map(|system| system.read_modes());
+        modes.map(|mode| candidate(&mode.name, &mode.how)).collect()
     })
 }
 
 /// The planted bugs of all systems.
-pub fn mutant() -> ArgValueCandidates {
-    ArgValueCandidates::new(|| {
-        let of = |system: &&dyn splitbrain_systems::System| {
+fn mutant(registry: Registry) -> ArgValueCandidates {
+    ArgValueCandidates::new(move || {
+        let of = |system: &TestedSystem| {
             let name = system.name().to_owned();
             system
                 .properties()
@@ -83,7 +106,7 @@ pub fn mutant() -> ArgValueCandidates {
                 .iter()
                 .map(move |mutant| candidate(&format!("{name}/{}", mutant.name), mutant.breaks))
         };
-        registry().systems().iter().flat_map(of).collect()
+        registry.systems().iter().flat_map(of).collect()
     })
 }
 
@@ -103,9 +126,9 @@ fn models() -> impl Iterator<Item = CompletionCandidate> {
 }
 
 /// The workloads.
-pub fn workload() -> ArgValueCandidates {
-    ArgValueCandidates::new(|| {
-        registry()
+fn workload(registry: Registry) -> ArgValueCandidates {
+    ArgValueCandidates::new(move || {
+        registry
             .workloads()
             .iter()
             .map(|workload| candidate(workload.name, workload.about))

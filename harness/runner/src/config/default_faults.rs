@@ -13,13 +13,14 @@ use super::options::TestOptions;
 use super::test_file::Test;
 use super::{external, uses_virtual_clocks, voids_trust_in_clocks};
 use crate::failure::{Failure, Result};
+use splitbrain_systems::TestedSystem;
 
 /// The value of `--nemesis` that selects them.
 pub const ALL_FAULTS: &str = "all";
 
 /// Whether the system can have such a fault, on a host that supports all.
 #[must_use]
-pub fn suits(kind: FaultKind, system: &dyn System) -> bool {
+pub fn suits(kind: FaultKind, system: &TestedSystem) -> bool {
     let of_system = match kind {
         FaultKind::Membership => match system.properties().membership {
             MembershipChanges::Voters => true,
@@ -38,7 +39,7 @@ pub fn suits(kind: FaultKind, system: &dyn System) -> bool {
 
 /// Whether the type is injected without being named. The others may legitimately stop a node, or have no visible effect.
 #[must_use]
-pub fn is_default(kind: FaultKind, system: &dyn System) -> bool {
+pub fn is_default(kind: FaultKind, system: &TestedSystem) -> bool {
     use FaultKind::{Corrupt, CorruptFile, DiskError, DiskFull, Drift, Memory};
     match kind {
         Drift if system.properties().clock_drift_option.is_some() => true,
@@ -50,7 +51,7 @@ pub fn is_default(kind: FaultKind, system: &dyn System) -> bool {
 
 /// Why the probed host cannot inject such a fault, if it cannot.
 #[must_use]
-pub fn host_lacks(kind: FaultKind, system: &dyn System, probe: &Probe) -> Option<String> {
+pub fn host_lacks(kind: FaultKind, system: &TestedSystem, probe: &Probe) -> Option<String> {
     let of_clocks = match system.properties().clocks {
         _ if !kind.strikes_clocks() => None,
         _ if uses_virtual_clocks(system) => splitbrain_clock::probe().err().map(|error| error.to_string()),
@@ -80,7 +81,9 @@ pub(super) fn expand(options: &TestOptions, test: &Test) -> Result<(Vec<String>,
     let system = test.system()?;
     let probe = (!test.is_external()).then(probe).transpose()?;
     let mut lacking = BTreeMap::<String, Vec<&str>>::new();
-    for kind in FaultKind::all()
+    for kind in test
+        .registry()
+        .fault_kinds()
         .into_iter()
         .filter(|kind| applies(*kind, system, test, &options.option))
     {
@@ -115,14 +118,14 @@ fn probe() -> Result<&'static Probe> {
 }
 
 /// Whether `all` includes the type for this cluster, on a host that supports all.
-fn applies(kind: FaultKind, system: &dyn System, test: &Test, options: &[String]) -> bool {
+fn applies(kind: FaultKind, system: &TestedSystem, test: &Test, options: &[String]) -> bool {
     let voters = test.layout().voters;
     let is_possible = match kind {
         FaultKind::Upgrade => test.upgrade_to.is_some(),
         FaultKind::Traitor => (system.properties().byzantine_nodes_max)(voters) > 0,
         FaultKind::Membership => match system.properties().membership {
-            MembershipChanges::Observers => test.observers > 0,
-            _ => test.observers == 0 || system.spec().is_none(),
+            MembershipChanges::Observers => test.cluster.observers > 0,
+            _ => test.cluster.observers == 0 || !system.spec().has_file(),
         },
         // The run would have to skip the read modes that rely on clocks.
         _ if system.read_modes().iter().any(|mode| mode.trusts_clocks) => {
@@ -141,19 +144,26 @@ fn applies(kind: FaultKind, system: &dyn System, test: &Test, options: &[String]
 mod tests {
     use super::*;
     use crate::config::configure;
+    use crate::config::registry::Registry;
 
     /// The types of `all`, after checking that a run accepts them together.
     fn all(options: &str) -> Vec<&'static str> {
         let test = |more: &str| {
-            configure(TestOptions::from_command(&format!("splitbrain run {options} {more}")).unwrap())
-                .unwrap()
+            configure(
+                TestOptions::from_command(&format!("splitbrain run {options} {more}")).unwrap(),
+                &Registry::default(),
+            )
+            .unwrap()
         };
         let plain = test("");
         let mut kinds = FaultKind::ALL.to_vec();
         kinds.retain(|kind| applies(*kind, plain.system().unwrap(), &plain, &[]));
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name()));
         assert_eq!(
-            test(&format!("--nemesis {}", names.join(","))).schedule.kinds(),
+            test(&format!("--nemesis {}", names.join(",")))
+                .faults
+                .schedule
+                .kinds(),
             kinds
         );
         names

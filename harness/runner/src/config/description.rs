@@ -9,9 +9,9 @@ impl Test {
     /// The faults as `--nemesis` names them.
     #[must_use]
     pub fn fault_names(&self) -> Vec<String> {
-        let requests = Request::split(&self.nemesis, &self.fault_variants);
+        let requests = Request::split(&self.faults.kinds, &self.faults.variants);
         let mut names = Vec::new();
-        for kind in &self.nemesis {
+        for kind in &self.faults.kinds {
             for request in requests.iter().filter(|it| it.kinds.contains(kind)) {
                 let scope = request
                     .scope
@@ -27,20 +27,20 @@ impl Test {
 
     /// The types of fault, and the options that generated them.
     fn nemesis_in_words(&self) -> String {
-        if self.nemesis.is_empty() {
+        if self.faults.kinds.is_empty() {
             return "none".to_owned();
         }
         let mut words = self.fault_names().join(", ");
-        if let Some(weights) = &self.fault_weights {
+        if let Some(weights) = &self.options.fault_weights {
             words += &format!("; weights {weights}");
         }
-        if let Some(overlap) = self.fault_overlap {
+        if let Some(overlap) = self.options.fault_overlap {
             words += &format!("; at most {overlap} at once");
         }
-        if self.timing == Timing::Targeted {
+        if self.options.timing.unwrap_or_default() == Timing::Targeted {
             words += "; targeted";
         }
-        if let Some(time) = self.measured_failover_time.or(self.failover_time) {
+        if let Some(time) = self.faults.measured_failover_time.or(self.options.failover_time) {
             words += &format!("; scaled to a failover time of {time}");
         }
         words
@@ -49,20 +49,20 @@ impl Test {
     /// The rows of the report's configuration table, as names and values.
     #[must_use]
     pub fn configuration(&self) -> Vec<(String, String)> {
-        let pace = match self.rate {
-            Some(rate) => format!("open loop, {rate} ops/s, {} arrivals", self.arrivals),
+        let pace = match self.load.rate {
+            Some(rate) => format!("open loop, {rate} ops/s, {} arrivals", self.load.arrivals),
             None => "closed loop".to_owned(),
         };
-        let options = match self.options.is_empty() {
+        let options = match self.settings.is_empty() {
             true => "defaults".to_owned(),
             false => self
-                .options
+                .settings
                 .iter()
                 .map(|(name, value)| format!("{name}={}", self.secrets().masked_option(value)))
                 .collect::<Vec<_>>()
                 .join(", "),
         };
-        let nodes = match (self.layout().voters, self.observers) {
+        let nodes = match (self.layout().voters, self.cluster.observers) {
             _ if !self.group_records(&[]).is_empty() => {
                 let groups = self.group_records(&[]).into_iter();
                 Vec::from_iter(groups.map(|it| format!("{} ({})", it.name, it.nodes.join(", ")))).join(", ")
@@ -70,15 +70,15 @@ impl Test {
             (voters, 0) => voters.to_string(),
             (voters, observers) => format!("{voters}, plus {observers} observers"),
         };
-        let movement = match self.move_every {
+        let movement = match self.options.move_every {
             Some(every) => format!("switch nodes every {every}, and when a node rejects them"),
             None => "stay on one node".to_owned(),
         };
-        let time_limit = match self.stop_on_violation || self.stops_when_decided {
-            true => format!("{}, or until a violation is detected", self.time_limit),
-            false => self.time_limit.to_string(),
+        let time_limit = match self.stops_on_violation() || self.stops_when_decided {
+            true => format!("{}, or until a violation is detected", self.load.time_limit),
+            false => self.load.time_limit.to_string(),
         };
-        let mix = &self.mix;
+        let mix = &self.load.mix;
         let keys = match self.has_default_load() {
             true => "a few contended, and many that are written once".to_owned(),
             false => format!(
@@ -91,16 +91,16 @@ impl Test {
             ("mutant", self.mutant.clone().unwrap_or_else(|| "none".to_owned())),
             ("options", options),
             ("nodes", nodes),
-            ("workload", self.workload.clone()),
+            ("workload", self.load.workload.clone()),
             ("mix", mix.weights.to_string()),
             ("keys", keys),
             (
                 "client threads",
-                format!("{}; {}", self.concurrency, mix.who_writes()),
+                format!("{}; {}", self.load.concurrency, mix.who_writes()),
             ),
             ("clients", movement),
             ("pace", pace),
-            ("op timeout", self.op_timeout.to_string()),
+            ("op timeout", self.load.op_timeout.to_string()),
             ("time limit", time_limit),
             ("nemesis", self.nemesis_in_words()),
             ("seed", self.seed.to_string()),
@@ -126,7 +126,8 @@ impl Test {
         let rows = shrunk_from
             .chain(speed)
             .chain(
-                self.latency
+                self.options
+                    .latency
                     .map(|it| ("latency", format!("{it} between nodes, each way"))),
             )
             .chain(rows)

@@ -7,12 +7,13 @@ use splitbrain_systems::System;
 use super::test_file::Test;
 use crate::failure::Result;
 use crate::failure::contradiction;
+use splitbrain_systems::TestedSystem;
 
 impl Test {
     /// The host features that its faults of this type need.
     pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [HostFeature] {
-        let scheduled = self.schedule.events.iter().map(|fault| fault.variant);
-        let variants = self.fault_variants.iter().copied().chain(scheduled);
+        let scheduled = self.faults.schedule.events.iter().map(|fault| fault.variant);
+        let variants = self.faults.variants.iter().copied().chain(scheduled);
         let needs = variants.filter(|it| it.kind() == kind).map(FaultSpec::needs);
         needs.max_by_key(|needs| needs.len()).unwrap_or(kind.needs())
     }
@@ -22,11 +23,11 @@ impl Test {
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage), with the reason.
-pub(super) fn disks_can_fail(system: &dyn System, test: &Test) -> Result<()> {
+pub(super) fn disks_can_fail(system: &TestedSystem, test: &Test) -> Result<()> {
     let needs_disks = |kind: &&FaultKind| test.needs_of(**kind).contains(&HostFeature::Disks);
     match (
         system.properties().needs_real_disks,
-        test.nemesis.iter().find(needs_disks),
+        test.faults.kinds.iter().find(needs_disks),
     ) {
         (Some(reason), Some(kind)) => Err(contradiction(format!(
             "the fault {kind} is impossible with {}: {reason}; omit the fault",
@@ -40,12 +41,13 @@ pub(super) fn disks_can_fail(system: &dyn System, test: &Test) -> Result<()> {
 mod tests {
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     #[test]
     fn disk_faults_are_rejected_for_a_system_that_needs_real_disks() {
         let resolved = |line: &str| {
             let options = TestOptions::from_command(&format!("splitbrain run --system {line}")).unwrap();
-            configure(options).map_err(|failure| failure.to_string())
+            configure(options, &Registry::default()).map_err(|failure| failure.to_string())
         };
         let error = resolved("galera --nemesis kill,power").unwrap_err();
         assert!(

@@ -6,17 +6,18 @@ use splitbrain_systems::{System, SystemSpec};
 use super::test_file::Test;
 use super::{Speed, draw_seed};
 use crate::failure::{Failure, Result, contradiction};
+use splitbrain_systems::TestedSystem;
 
 /// The default interval between faults. Commands on other machines take far longer than faults in the sandbox.
 const FAULT_GAP: &str = "2s-4s";
 
 /// The file of a system that Splitbrain does not start.
-pub fn spec(system: &dyn System) -> Option<&SystemSpec> {
-    system.spec().filter(|spec| spec.is_external())
+pub fn spec(system: &TestedSystem) -> Option<&SystemSpec> {
+    Some(system.spec()).filter(|spec| spec.is_external())
 }
 
 /// The error for something that only a cluster in the sandbox allows.
-pub fn needs_sandbox(what: &str, reason: &str, system: &dyn System) -> Failure {
+pub fn needs_sandbox(what: &str, reason: &str, system: &TestedSystem) -> Failure {
     contradiction(format!(
         "{what} is impossible with {}, which lists the `addresses` of an existing cluster: {reason}; omit it, or let Splitbrain start the nodes",
         system.name()
@@ -24,7 +25,7 @@ pub fn needs_sandbox(what: &str, reason: &str, system: &dyn System) -> Failure {
 }
 
 /// Rejects an existing cluster unless the command line has confirmed it.
-pub(crate) fn check_consent(system: &dyn System, is_allowed: bool) -> Result<()> {
+pub(crate) fn check_consent(system: &TestedSystem, is_allowed: bool) -> Result<()> {
     let Some(spec) = spec(system).filter(|_| !is_allowed) else {
         return Ok(());
     };
@@ -38,7 +39,7 @@ pub(crate) fn check_consent(system: &dyn System, is_allowed: bool) -> Result<()>
 }
 
 /// Rejects the faults that the file has no commands for.
-pub(super) fn check_faults(system: &dyn System, kinds: &[FaultKind]) -> Result<()> {
+pub(super) fn check_faults(system: &TestedSystem, kinds: &[FaultKind]) -> Result<()> {
     let Some(spec) = spec(system) else {
         return Ok(());
     };
@@ -65,14 +66,14 @@ pub(super) fn check_faults(system: &dyn System, kinds: &[FaultKind]) -> Result<(
 }
 
 /// Gives the test of an existing cluster its prefix and its defaults, before its schedule is generated.
-pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
-    let system = test.system()?;
+pub(super) fn complete(test: &mut Test) -> Result<()> {
+    let system = &test.system()?.clone();
     if !test.is_external() {
         return Ok(());
     }
     for (is_wanted, what, reason) in [
         (
-            test.control.is_some(),
+            test.options.control.is_some(),
             "a control",
             "it replaces the data of the nodes",
         ),
@@ -92,7 +93,7 @@ pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
             "the packets between the nodes cannot be observed",
         ),
         (
-            test.schedule.triggers().next().is_some(),
+            test.faults.schedule.triggers().next().is_some(),
             "a trigger",
             "the events of the nodes cannot be observed",
         ),
@@ -102,11 +103,12 @@ pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
         }
     }
     // It does not depend on the seed, because a repeated run must not find the data of the first.
-    test.key_prefix = format!("splitbrain_{:08x}{:04x}_", draw_seed(), draw_seed() as u16);
-    (test.speed, test.allows_external) = (Speed::REAL, is_allowed);
-    if test.schedule_file.is_none() && !test.nemesis.is_empty() {
-        test.fault_overlap.get_or_insert(1);
-        test.fault_gap = test.fault_gap.or(FAULT_GAP.parse().ok());
+    test.draft().load.key_prefix = format!("splitbrain_{:08x}{:04x}_", draw_seed(), draw_seed() as u16);
+    test.draft().speed = Speed::REAL;
+    if test.options.schedule.is_none() && !test.faults.kinds.is_empty() {
+        let options = &mut test.draft().options;
+        options.fault_overlap.get_or_insert(1);
+        options.fault_gap = options.fault_gap.or(FAULT_GAP.parse().ok());
     }
     Ok(())
 }
@@ -114,7 +116,7 @@ pub(super) fn complete(test: &mut Test, is_allowed: bool) -> Result<()> {
 impl Test {
     /// Whether it tests a cluster that Splitbrain did not start.
     pub(crate) fn is_external(&self) -> bool {
-        self.spec().is_some_and(SystemSpec::is_external)
+        self.spec().is_external()
     }
 }
 
@@ -122,7 +124,7 @@ impl Test {
 pub(crate) fn suggested_faults(test: &Test) -> Option<String> {
     let mut faults = vec!["partition", "kill", "pause"];
     faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
-    let spec = test.spec().filter(|_| test.is_external())?;
+    let spec = Some(test.spec()).filter(|_| test.is_external())?;
     faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
     Some(match faults.is_empty() {
         true => " --allow-external".to_owned(),

@@ -12,24 +12,38 @@ use crate::names;
 /// Weights by kind, each more than 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct FaultWeights(pub BTreeMap<FaultKind, u32>);
+pub struct FaultWeights(Vec<(String, u32)>);
+
+impl FaultWeights {
+    /// The weights of the types that it names.
+    ///
+    /// # Errors
+    /// [`Failure::Usage`](crate::failure::Failure::Usage) if one is not among the `known` types.
+    pub fn resolve(&self, known: &[FaultKind]) -> crate::failure::Result<BTreeMap<FaultKind, u32>> {
+        let resolve = |(name, weight): &(String, u32)| {
+            Ok((*names::find("fault", name, known, |kind| kind.name())?, *weight))
+        };
+        self.0.iter().map(resolve).collect()
+    }
+}
 
 impl FromStr for FaultWeights {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut weights = BTreeMap::new();
+        let mut weights: Vec<(String, u32)> = Vec::new();
         for part in text.split(',') {
             let syntax = || format!("`{part}` is not FAULT=WEIGHT with a whole number, such as partition=3");
             let (name, weight) = part.split_once('=').ok_or_else(syntax)?;
             let weight: u32 = weight.trim().parse().map_err(|_| syntax())?;
-            let kinds = FaultKind::all();
-            let kind = names::find("fault", name.trim(), &kinds, |kind| kind.name());
-            let kind = *kind.map_err(|failure| failure.to_string())?;
-            if weights.insert(kind, weight).is_some() {
-                return Err(format!("the fault {kind} has two weights"));
+            let name = name.trim();
+            if weights.iter().any(|(other, _)| other == name) {
+                return Err(format!("the fault {name} has two weights"));
             }
+            weights.push((name.to_owned(), weight));
         }
+        // Stored IDs are hashes of commands, which list the built-in types in their order.
+        weights.sort_by_key(|(name, _)| name.parse::<FaultKind>().map_err(drop));
         Ok(Self(weights))
     }
 }

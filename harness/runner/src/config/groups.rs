@@ -10,16 +10,13 @@ use splitbrain_nemesis::schedule::{FaultSpec, Request, Schedule, ScheduledFault,
 use splitbrain_reports::results::{GroupRecord, NemesisEvent};
 use splitbrain_systems::{GroupPlan, Site, SystemSpec};
 
-use super::registry::registry;
+use super::fault_names::ChosenFaults;
 use super::test_file::Test;
 use super::time_scale::TimeScale;
 use crate::failure::{Failure, Result};
 use crate::names;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_nemesis::schedule::Name;
-
-/// The name of the only group of a system without a file.
-const ONLY_GROUP: &str = "app";
 
 /// Pairs of groups, by their positions.
 type Links = BTreeSet<(usize, usize)>;
@@ -29,9 +26,7 @@ impl Test {
     #[must_use]
     pub fn node_groups(&self) -> Vec<NodeGroup> {
         let all = self.all_nodes().len() as u16;
-        let Some(spec) = self.spec() else {
-            return vec![NodeGroup::new(ONLY_GROUP, Node::range(all))];
-        };
+        let spec = self.spec();
         let groups = spec
             .node_groups(all.saturating_sub(spec.group_nodes(true)))
             .into_iter();
@@ -56,7 +51,7 @@ impl Test {
 
     /// Whether a run observes which groups communicate. That needs iptables, which a run without network faults may lack.
     pub(crate) fn counts_packets(&self) -> bool {
-        self.nemesis.iter().any(|kind| kind.strikes_the_network())
+        self.faults.kinds.iter().any(|kind| kind.strikes_the_network())
     }
 
     /// The groups for the results, which list no sole group. `links` are the pairs that exchanged packets.
@@ -79,21 +74,25 @@ impl Test {
         with_nodes.map(record).collect()
     }
 
-    /// The episodes of the default schedule that have each of its faults once, given the groups that an earlier run `observed`.
+    /// The episodes of the default schedule that have each of these `faults` once, given the groups that an earlier run `observed`.
     ///
     /// # Errors
     /// [`Failure::Usage`] if a fault is impossible in this cluster.
-    pub fn first_pass(&self, observed: &[GroupRecord]) -> Result<Schedule> {
-        requested_variants(self)?;
+    pub fn first_pass(&self, faults: &ChosenFaults, seed: u64, observed: &[GroupRecord]) -> Result<Schedule> {
+        let mut test = self.clone();
+        let parts = test.draft();
+        (parts.faults.kinds, parts.faults.variants, parts.seed) =
+            (faults.kinds.clone(), faults.variants.clone(), seed);
+        requested_variants(&test)?;
         let links = observed
             .iter()
             .flat_map(|group| group.peers.iter().map(|peer| (group.name.clone(), peer.clone())));
-        let mut test = self.clone();
-        test.traffic = (!observed.is_empty()).then(|| Traffic {
+        let traffic = (!observed.is_empty()).then(|| Traffic {
             links: Some(links.collect()),
             completed: Vec::new(),
         });
-        super::sequence::schedule(&test, &TimeScale::of(self)?, None, 0)
+        super::sequence::schedule(&test, &TimeScale::of(self)?, (None, 0), traffic.as_ref())
+            .map(Schedule::without_waits)
     }
 
     /// The groups that are subject to faults, with their roles and processes.
@@ -118,10 +117,8 @@ impl Test {
     /// jobs, which exit before the load.
     #[must_use]
     pub fn exempt_groups(&self) -> Vec<String> {
-        let Some(spec) = self.spec() else {
-            return Vec::new();
-        };
-        let (count, options) = (self.all_nodes().len(), Vec::from_iter(self.options.clone()));
+        let spec = self.spec();
+        let (count, options) = (self.all_nodes().len(), Vec::from_iter(self.settings.clone()));
         // Starting the cluster reports an invalid list of workloads.
         let workloads = spec.workload_nodes(count as u16, &options).unwrap_or_default();
         let is_exempt = |node: &Node| node.index() >= count && !workloads.contains(&node.0);
@@ -151,10 +148,10 @@ impl Test {
 
     /// The plans of its groups for a cluster that never starts.
     pub(crate) fn sample_groups(&self) -> Result<Vec<GroupPlan>> {
-        let Some(spec) = self.spec().filter(|spec| !spec.processes.is_empty()) else {
+        let Some(spec) = Some(self.spec()).filter(|spec| !spec.processes.is_empty()) else {
             return Ok(Vec::new());
         };
-        let (options, prefix) = (Vec::from_iter(self.options.clone()), spec.package_directory());
+        let (options, prefix) = (Vec::from_iter(self.settings.clone()), spec.package_directory());
         let site = Site::sample(self.layout().voters as u16, &options, prefix.as_deref());
         let plans = spec.group_plans(&site, false);
         plans.map_err(|error| Failure::Usage(spec.explain(&error)))
@@ -162,9 +159,8 @@ impl Test {
 
     /// The groups that the default schedule covers, and the pairs of them that communicate. Until a run has observed that,
     /// each group is assumed to communicate with itself and with the first.
-    pub(super) fn covered_groups(&self) -> Result<(Vec<NodeGroup>, Links)> {
+    pub(super) fn covered_groups(&self, traffic: Option<&Traffic>) -> Result<(Vec<NodeGroup>, Links)> {
         let mut groups = self.fault_groups()?;
-        let traffic = self.traffic.as_ref();
         groups.retain(|group| traffic.is_none_or(|it| !it.completed.contains(&group.name)));
         let Some(links) = traffic.and_then(|it| it.links.as_ref()) else {
             let has_links =
@@ -185,7 +181,7 @@ impl Test {
 }
 
 /// What a run observed of its groups before the first fault.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Traffic {
     /// The pairs of groups that exchanged packets, if the run counts them.
     pub(crate) links: Option<Vec<(String, String)>>,
@@ -203,11 +199,11 @@ pub(crate) fn driver(
     group: &GroupPlan,
     logs: &std::path::Path,
 ) -> Result<Option<(Configured, bool)>> {
-    let Some((name, spec)) = group.driver().zip(test.spec()) else {
+    let (Some(name), spec) = (group.driver(), test.spec()) else {
         return Ok(None);
     };
     let invalid = |error: &dyn std::fmt::Display| invalid_group(spec, &group.name, error);
-    let plain = names::find("driver", name, registry().drivers(), |driver| driver.name());
+    let plain = names::find("driver", name, test.registry().drivers(), |driver| driver.name());
     let plain: &'static dyn Driver = *plain.map_err(|error| invalid(&error))?;
     group
         .configure(plain, logs)
@@ -226,7 +222,7 @@ fn invalid_group(spec: &SystemSpec, name: &str, error: &dyn std::fmt::Display) -
 /// [`Failure::Usage`] if one is impossible in its scope.
 pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultSpec>> {
     let (groups, mut variants) = (test.fault_groups()?, Vec::new());
-    for request in Request::split(&test.nemesis, &test.fault_variants) {
+    for request in Request::split(&test.faults.kinds, &test.faults.variants) {
         if request.scope.is_some() && test.is_external() {
             return Err(Failure::Usage(NO_SCOPES.to_owned()));
         }
@@ -317,9 +313,9 @@ fn early_wipes(schedule: &Schedule) -> Vec<usize> {
 pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()> {
     let (requested, requests) = (
         requested_variants(test)?,
-        Request::split(&test.nemesis, &test.fault_variants),
+        Request::split(&test.faults.kinds, &test.faults.variants),
     );
-    for kind in test.nemesis.iter().filter(|kind| is_assigned(test, **kind)) {
+    for kind in test.faults.kinds.iter().filter(|kind| is_assigned(test, **kind)) {
         let is_whole = |it: &Request| {
             it.scope.is_none() && it.kinds.contains(kind) && it.variants.iter().all(|it| it.kind() != *kind)
         };
@@ -352,6 +348,6 @@ pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()
 
 /// Whether [`assign_variants`] determines the variants of this type.
 pub(super) fn is_assigned(test: &Test, kind: splitbrain_nemesis::schedule::FaultKind) -> bool {
-    let mut variants = test.fault_variants.iter().filter(|it| it.kind() == kind);
+    let mut variants = test.faults.variants.iter().filter(|it| it.kind() == kind);
     variants.any(|it| it.scope().is_some() || it.erases_data())
 }

@@ -96,23 +96,27 @@ impl CostScope {
 impl Test {
     /// Whether all packets between its nodes pass through a queue.
     pub(crate) fn delays_packets(&self) -> bool {
-        self.latency.is_some() || self.read_cost.is_some()
+        self.options.latency.is_some() || self.options.read_cost.is_some()
     }
 
     pub(crate) fn delay(&self) -> std::time::Duration {
-        self.latency.map(|it| it.0.0).unwrap_or_default()
+        self.options.latency.map(|it| it.0.0).unwrap_or_default()
     }
 
     pub(crate) fn counts_syncs(&self) -> bool {
-        self.read_cost == Some(CostScope::All)
+        self.options.read_cost == Some(CostScope::All)
     }
 
     /// What these options need of the host.
     pub(crate) fn latency_needs(&self) -> impl Iterator<Item = (String, HostFeature)> {
         [
-            (self.latency.is_some(), "option --latency", HostFeature::Queues),
             (
-                self.read_cost.is_some(),
+                self.options.latency.is_some(),
+                "option --latency",
+                HostFeature::Queues,
+            ),
+            (
+                self.options.read_cost.is_some(),
                 "option --read-cost",
                 HostFeature::Queues,
             ),
@@ -131,12 +135,12 @@ impl Test {
 /// Rejects the combinations in which these options cannot work.
 pub(super) fn check(test: &Test) -> Result<()> {
     let needs_real_disks = test.system()?.properties().needs_real_disks;
-    Err(contradiction(match (test.latency, needs_real_disks) {
-        (Some(latency), _) if 2 * latency.0.0 >= test.op_timeout.0 => format!(
+    Err(contradiction(match (test.options.latency, needs_real_disks) {
+        (Some(latency), _) if 2 * latency.0.0 >= test.load.op_timeout.0 => format!(
             "with --latency {latency}, a round trip between nodes does not fit into the op timeout of {}; raise --op-timeout",
-            test.op_timeout
+            test.load.op_timeout
         ),
-        _ if test.read_cost.is_some() && (test.ops().is_some() || test.is_driverless()) => {
+        _ if test.options.read_cost.is_some() && (test.ops().is_some() || test.is_driverless()) => {
             "--read-cost needs the workload register; select it, or omit the option".to_owned()
         }
         (_, Some(reason)) if test.counts_syncs() => {
@@ -154,9 +158,11 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     fn test(options: &str) -> Result<Test> {
-        TestOptions::from_command(&format!("splitbrain run {options}")).and_then(configure)
+        TestOptions::from_command(&format!("splitbrain run {options}"))
+            .and_then(|options| configure(options, &Registry::default()))
     }
 
     #[test]
@@ -179,7 +185,7 @@ mod tests {
                 .read_cost,
             Some(CostScope::All)
         );
-        assert_eq!(test("--latency 0").unwrap().latency, None);
+        assert_eq!(test("--latency 0").unwrap().options.latency, None);
     }
 
     #[test]

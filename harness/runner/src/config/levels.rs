@@ -1,10 +1,11 @@
 //! Read modes that are isolation levels. Such a level holds among transactions that all have it, so a run has one.
 
 use splitbrain_isolation::Level;
-use splitbrain_systems::{Asked, ReadModeInfo, System};
+use splitbrain_systems::{Asked, OfferedMode, System};
 
 use crate::failure::Result;
 use crate::failure::contradiction;
+use splitbrain_systems::TestedSystem;
 
 /// The read modes of a run: one for the nodes that take writes, which is the strongest where none was asked for, and those of the others,
 /// whose claims rest on it.
@@ -13,10 +14,10 @@ use crate::failure::contradiction;
 /// [`Failure::Usage`](crate::failure::Failure) if several levels were asked for, or none that writes, or one that is too weak for what
 /// observers claim.
 pub fn one_level(
-    system: &dyn System,
-    modes: Vec<&'static ReadModeInfo>,
+    system: &TestedSystem,
+    modes: Vec<OfferedMode>,
     were_asked_for: bool,
-) -> Result<Vec<&'static ReadModeInfo>> {
+) -> Result<Vec<OfferedMode>> {
     if !system.properties().driver.has_isolation_levels() {
         return Ok(modes);
     }
@@ -25,9 +26,15 @@ pub fn one_level(
     if !were_asked_for {
         levels.truncate(1);
     }
-    let names = |modes: &[&ReadModeInfo]| modes.iter().map(|mode| mode.name).collect::<Vec<_>>().join(", ");
-    let level = match levels[..] {
-        [level] => level,
+    let names = |modes: &[OfferedMode]| {
+        modes
+            .iter()
+            .map(|mode| mode.name.as_str())
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    let level = match &levels[..] {
+        [level] => level.clone(),
         [] => {
             return Err(contradiction(format!(
                 "no client would write: {} is read-only; add an isolation level for writers, such as {}",
@@ -43,12 +50,12 @@ pub fn one_level(
             )));
         }
     };
-    let claimed = |mode: &ReadModeInfo| Level::all().find(|level| level.name() == mode.claim);
-    let is_enough = |mode: &&&ReadModeInfo| match (claimed(level), claimed(mode)) {
+    let claimed = |mode: &OfferedMode| Level::all().find(|level| level.name() == mode.claim);
+    let is_enough = |mode: &&&OfferedMode| match (claimed(&level), claimed(mode)) {
         (Some(level), Some(needed)) => level.implies(needed),
         _ => true,
     };
-    if let Some(mode) = observing.iter().find(|mode| !is_enough(mode)) {
+    if let Some(mode) = observing.iter().find(|mode| !is_enough(&mode)) {
         return Err(contradiction(format!(
             "the read mode {} claims {}, which requires writers to use a level stronger than {}; omit one \
              of them",
@@ -62,10 +69,11 @@ pub fn one_level(
 mod tests {
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     fn modes(line: &str) -> Result<Vec<String>, String> {
         let options = TestOptions::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();
-        let test = configure(options).map_err(|failure| failure.to_string())?;
+        let test = configure(options, &Registry::default()).map_err(|failure| failure.to_string())?;
         Ok(test.read_mode_names())
     }
 

@@ -6,10 +6,11 @@ use splitbrain_systems::{MembershipChanges, System};
 
 use super::test_file::Test;
 use crate::failure::{Result, contradiction};
+use splitbrain_systems::TestedSystem;
 
-pub(super) fn check(system: &dyn System, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
+pub(super) fn check(system: &TestedSystem, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
     let (spares, nodes, name) = (schedule.spares(), usize::from(voters + observers), system.name());
-    let is_file = system.spec().is_some();
+    let is_file = system.spec().has_file();
     let events = schedule.events.iter();
     let changes = events.filter(|event| event.variant.kind() == FaultKind::Membership);
     let voter = changes
@@ -51,5 +52,5 @@ pub(super) fn place_clients(test: &mut Test) {
         return;
     }
     let places = test.placements();
-    test.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);
+    test.draft().load.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);
 }

@@ -15,8 +15,8 @@ use crate::workload::mix_seed;
 pub(crate) fn partial_replicas(test: &Test) -> Option<usize> {
     // Most drivers have no such setting, and need no plan for the options of this test.
     test.system().ok()?.properties().driver.replicas()?;
-    let file = test.spec()?;
-    let driver = catalog::driver(file).ok()?;
+    let file = test.spec();
+    let driver = test.registry().driver(file).ok()?;
     let plan = test.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
     let voters = test.layout().voters;
     plan.driver.replicas().filter(|replicas| *replicas < voters)
@@ -29,14 +29,16 @@ pub(crate) fn partial_replicas(test: &Test) -> Option<usize> {
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if they would not be a minority, or a file pattern is invalid.
 pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
     let faults = || {
-        test.schedule
+        test.faults
+            .schedule
             .events
             .iter()
             .filter(|it| it.variant.corrupts_minority())
     };
     // A schedule can be generated again during the run, with other requested variants.
     let requested = test
-        .fault_variants
+        .faults
+        .variants
         .iter()
         .copied()
         .filter(|it| it.corrupts_minority());
@@ -60,12 +62,12 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
             "{variant} needs a minority, and so at least 3 voting nodes; raise --nodes"
         )));
     }
-    if test.nemesis.contains(&FaultKind::Membership) {
+    if test.faults.kinds.contains(&FaultKind::Membership) {
         return Err(contradiction(format!(
             "membership changes could turn the nodes of {variant} into a majority; omit one of these faults"
         )));
     }
-    if test.availability.is_some() {
+    if test.options.availability.is_some() {
         return Err(contradiction(format!(
             "under {variant}, a node may stop serving for good; omit --availability"
         )));
@@ -97,12 +99,14 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     const FLIP: &str = "--nemesis corrupt-file:minority-bit-flip";
 
     fn nodes(options: &str) -> Result<BTreeSet<Node>> {
         corruptible_nodes(&configure(
             TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+            &Registry::default(),
         )?)
     }
 

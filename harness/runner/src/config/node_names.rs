@@ -23,16 +23,16 @@ pub(super) struct NodeNames {
 impl NodeNames {
     /// The names in the cluster of a test. Errors in the containers of its file are reported elsewhere.
     pub(super) fn of(test: &Test) -> Result<Self, Failure> {
-        let with_faults = test.nodes.len();
+        let with_faults = test.cluster.nodes.len();
         let plan = || {
-            let file = test.spec().filter(|file| file.has_containers())?;
-            let (options, prefix) = (Vec::from_iter(test.options.clone()), file.package_directory());
+            let file = Some(test.spec()).filter(|file| file.has_containers())?;
+            let (options, prefix) = (Vec::from_iter(test.settings.clone()), file.package_directory());
             let site = Site::sample(
                 with_faults as u16 - file.group_nodes(true),
                 &options,
                 prefix.as_deref(),
             );
-            file.plan(catalog::driver(file).ok()?, &site, 0, 0).ok()
+            file.plan(test.registry().driver(file).ok()?, &site, 0, 0).ok()
         };
         let nodes = plan().map(|plan| plan.nodes).unwrap_or_default();
         let names = nodes

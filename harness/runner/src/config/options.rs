@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
-use clap::{Args, Command};
-use serde::Deserialize;
+use clap::{Args, Command, FromArgMatches as _};
+use serde::{Deserialize, Serialize};
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
 use super::availability::Availability;
@@ -20,7 +20,7 @@ use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{KeyDistribution, Spacing, Weights};
 
 /// The options of a run. `None` and an empty list mean that an option is not set.
-#[derive(Args, Clone, Debug, Default, Deserialize)]
+#[derive(Args, Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct TestOptions {
     /// System to test: a name from `list systems`, or a system file [default: raft]
@@ -29,8 +29,7 @@ pub struct TestOptions {
         value_name = "SYSTEM",
         env = "SPLITBRAIN_SYSTEM",
         hide_env = true,
-        help_heading = "Common options",
-        add = completion::system()
+        help_heading = "Common options"
     )]
     pub system: Option<String>,
     /// Enable this deliberate bug in a bundled system (see `list mutants`)
@@ -39,8 +38,7 @@ pub struct TestOptions {
         value_name = "NAME",
         env = "SPLITBRAIN_MUTANT",
         hide_env = true,
-        help_heading = "System",
-        add = completion::mutant()
+        help_heading = "System"
     )]
     pub mutant: Option<String>,
     /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
@@ -80,8 +78,7 @@ pub struct TestOptions {
         env = "SPLITBRAIN_READ_MODE",
         hide_env = true,
         value_delimiter = ',',
-        help_heading = "System",
-        add = completion::read_mode()
+        help_heading = "System"
     )]
     pub read_mode: Vec<String>,
     /// Check all reads against this consistency model or isolation level (see `list models`) [default: the claim of
@@ -111,8 +108,7 @@ pub struct TestOptions {
         value_name = "WORKLOAD",
         env = "SPLITBRAIN_WORKLOAD",
         hide_env = true,
-        help_heading = "Load",
-        add = completion::workload()
+        help_heading = "Load"
     )]
     pub workload: Option<String>,
     /// Number of clients; 2n means two per node [default: two per node and read mode, and at least four per node for the
@@ -254,8 +250,7 @@ pub struct TestOptions {
         env = "SPLITBRAIN_NEMESIS",
         hide_env = true,
         value_delimiter = ',',
-        help_heading = "Common options",
-        add = completion::fault()
+        help_heading = "Common options"
     )]
     pub nemesis: Vec<String>,
     /// Duration of each fault [default: 300ms-3s, longer if the system's failover time requires it]
@@ -321,7 +316,7 @@ pub struct TestOptions {
     pub fault_overlap: Option<u16>,
     /// When to inject faults: scheduled (at times generated from the seed) or targeted (at a trigger, such as an
     /// election) [default: in sequence, each when the cluster has recovered; scheduled if another option sets
-    /// their times, or --time-limit is short]
+    /// their times]
     #[arg(
         long,
         value_name = "MODE",
@@ -478,6 +473,22 @@ pub struct TestOptions {
     /// Break the cluster on purpose, as `doctor --controls` does
     #[arg(long, hide = true)]
     pub control: Option<Control>,
+
+    /// What is copied to the terminal while a Maelstrom program runs.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub shown_logs: ShownLogs,
+}
+
+/// The logs that a run of a Maelstrom program can show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShownLogs {
+    /// The standard error of the nodes.
+    pub stderr: bool,
+    /// Each message when it is sent.
+    pub sent: bool,
+    /// Each message when it is received.
+    pub received: bool,
 }
 
 impl TestOptions {
@@ -513,6 +524,13 @@ impl TestOptions {
             .into_iter()
             .chain(arguments.iter().map(String::as_str));
         parse_command(words).map(Self::with_literal_commas)
+    }
+
+    /// The options that [`arguments`](Self::arguments) has returned. Variables of the environment do not apply.
+    pub(super) fn from_stored(words: &[String]) -> std::result::Result<Self, clap::Error> {
+        let command = Self::augment_args(Command::new("run").no_binary_name(true));
+        let command = command.mut_args(|argument| argument.env(None::<&'static str>));
+        Self::from_arg_matches(&command.try_get_matches_from(words)?).map(Self::with_literal_commas)
     }
 
     /// Turns `,,` in `--option` into a literal comma. clap has split the argument there, leaving an empty piece.
@@ -584,6 +602,7 @@ impl TestOptions {
             build: self.build.or(lower.build),
             allow_external: self.allow_external,
             control: self.control.or(lower.control),
+            shown_logs: self.shown_logs,
         }
     }
 }

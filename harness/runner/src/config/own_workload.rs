@@ -4,13 +4,14 @@ use splitbrain_systems::{Site, SystemSpec};
 
 use super::catalog;
 use super::test_file::Test;
+use crate::config::registry::Registry;
 use crate::failure::{Failure, Result};
 use crate::user_workload::Program;
 
 impl Test {
     /// Whether its system file defines its workload.
     pub(crate) fn has_own_workload(&self) -> bool {
-        self.spec().is_some_and(SystemSpec::has_workload)
+        self.spec().has_workload()
     }
 
     /// Whether `--keys` affects its workload.
@@ -21,8 +22,8 @@ impl Test {
 
     /// Renders templates outside the sandbox, where the nodes have placeholders for addresses and directories.
     pub(crate) fn at_sample_site<T>(&self, render: impl FnOnce(Site<'_>) -> T) -> T {
-        let options = Vec::from_iter(self.options.clone());
-        let prefix = self.spec().and_then(SystemSpec::package_directory);
+        let options = Vec::from_iter(self.settings.clone());
+        let prefix = self.spec().package_directory();
         render(Site {
             seed: self.seed,
             ..Site::sample(self.layout().voters as u16, &options, prefix.as_deref())
@@ -33,16 +34,17 @@ impl Test {
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {
         let mut test = self.clone();
-        let Some(file) = self.spec().filter(|_| self.has_own_workload()) else {
+        let Some(file) = Some(self.spec()).filter(|_| self.has_own_workload()) else {
             return Ok(test);
         };
-        let driver = catalog::driver(file)?;
+        let driver = self.system()?.plain_driver();
         let plan = self.at_sample_site(|site| file.plan(driver, &site, 0, 0));
         let task = plan.and_then(|plan| file.workload_task(&plan.hosts.0[0]));
         if let Some(task) = task.map_err(|error| Failure::Usage(file.explain(&error)))? {
-            let program = Program::load(&self.workload, task, file.folder.clone())?;
-            test.workload_reads.clone_from(&program.reads);
-            (test.resolved.workload, test.resolved.program) = (program.workload().into(), Some(program));
+            let program = Program::load(&self.load.workload, task, file.folder.clone())?;
+            test.draft().load.workload_reads.clone_from(&program.reads);
+            let resolved = &mut test.draft().resolved;
+            (resolved.workload, resolved.program) = (program.workload().into(), Some(program));
         }
         Ok(test)
     }

@@ -10,8 +10,8 @@ impl Test {
     #[must_use]
     pub fn layout(&self) -> Layout {
         Layout {
-            voters: self.nodes.len().saturating_sub(self.observers),
-            observers: self.observers,
+            voters: self.cluster.nodes.len().saturating_sub(self.cluster.observers),
+            observers: self.cluster.observers,
             on_observers: self.read_modes.iter().map(|mode| mode.on_observers).collect(),
         }
     }
@@ -20,7 +20,7 @@ impl Test {
     #[must_use]
     pub fn placements(&self) -> Vec<Placement> {
         let layout = self.layout();
-        let mut places = self.mix.place(&layout, self.concurrency);
+        let mut places = self.load.mix.place(&layout, self.load.concurrency);
         // The observers of a database are standbys, which take no writes.
         if self
             .system()
@@ -31,19 +31,19 @@ impl Test {
             }
         }
         if self.has_clients_at_spare() {
-            move_to_spare(&mut places, self.nodes.len());
+            move_to_spare(&mut places, self.cluster.nodes.len());
         }
         places
     }
 
     /// Whether the node with this index is a spare, which is a member only after a membership change.
     pub(crate) fn is_spare(&self, index: usize) -> bool {
-        index >= self.nodes.len()
+        index >= self.cluster.nodes.len()
     }
 
     /// Whether it has a spare node that runs no server until it joins.
     pub(super) fn has_idle_spare(&self) -> bool {
-        self.schedule.spares() > 0 && self.spec().is_some()
+        self.faults.schedule.spares() > 0 && self.spec().has_file()
     }
 
     /// Whether it has such a node, and clients, but none of them uses that node.

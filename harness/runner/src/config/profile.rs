@@ -2,6 +2,7 @@
 
 use splitbrain_nemesis::disk::Model;
 use splitbrain_systems::System;
+use splitbrain_systems::TestedSystem;
 
 /// What a run may assume about its system.
 pub(crate) struct Profile {
@@ -45,7 +46,7 @@ impl Profile {
         erases_members: true,
     };
 
-    pub(crate) fn of(system: &dyn System) -> Self {
+    pub(crate) fn of(system: &TestedSystem) -> Self {
         if system.is_bundled() {
             Self::BUNDLED
         } else {

@@ -1,31 +1,31 @@
 //! Selecting the read modes of a run.
 
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
-use splitbrain_systems::{Asked, ReadModeInfo, System};
+use splitbrain_systems::{Asked, OfferedMode, System};
 
 use super::catalog;
+use crate::config::registry::Registry;
 use crate::failure::{Result, contradiction};
 use crate::output;
+use splitbrain_systems::TestedSystem;
 
 /// The read modes that a cluster with so many observers has.
-pub(super) fn all_read_modes(
-    system: &dyn System,
-    observers: u16,
-) -> impl Iterator<Item = &'static ReadModeInfo> {
-    let exists = move |mode: &&ReadModeInfo| observers > 0 || mode.asked == Asked::Voters;
-    system.read_modes().iter().filter(exists)
+pub(super) fn all_read_modes(system: &TestedSystem, observers: u16) -> impl Iterator<Item = OfferedMode> {
+    let exists = move |mode: &&OfferedMode| observers > 0 || mode.asked == Asked::Voters;
+    system.read_modes().iter().filter(exists).cloned()
 }
 
 /// The read modes with these names, or all if none is named.
 pub(super) fn read_modes(
-    system: &dyn System,
+    system: &TestedSystem,
     wanted: &[String],
     observers: u16,
-) -> Result<Vec<&'static ReadModeInfo>> {
+    registry: &Registry,
+) -> Result<Vec<OfferedMode>> {
     if wanted.is_empty() {
         return Ok(all_read_modes(system, observers).collect());
     }
-    let modes = catalog::read_modes(system, wanted)?;
+    let modes = registry.read_modes(system, wanted)?;
     match modes
         .iter()
         .find(|mode| observers == 0 && mode.asked == Asked::Observers)
@@ -39,7 +39,7 @@ pub(super) fn read_modes(
 }
 
 /// Whether these faults skew clocks more than a lease must tolerate, so that its claim does not apply.
-pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options: &[String]) -> bool {
+pub fn voids_trust_in_clocks(system: &TestedSystem, nemesis: &[FaultKind], options: &[String]) -> bool {
     let bound = options.iter().rev().find_map(|option| {
         option
             .strip_prefix(system.properties().clock_drift_option?)?
@@ -47,7 +47,7 @@ pub fn voids_trust_in_clocks(system: &dyn System, nemesis: &[FaultKind], options
     });
     let default = || {
         system
-            .spec()?
+            .spec()
             .options
             .0
             .get(system.properties().clock_drift_option?)
@@ -66,27 +66,31 @@ impl super::test_file::Test {
     /// Whether its faults break an assumption of a checked claim. Only an explicit `--consistency` allows that.
     pub(super) fn exceeds_assumptions(&self) -> bool {
         let Ok(system) = self.system() else { return false };
-        let options = Vec::from_iter(self.options.iter().map(|(name, value)| format!("{name}={value}")));
+        let options = Vec::from_iter(
+            self.settings
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        );
         let is_checked = |name: &str| self.read_modes.iter().any(|it| it.name == name);
         let trusts_clocks = system
             .read_modes()
             .iter()
-            .any(|it| it.trusts_clocks && is_checked(it.name));
+            .any(|it| it.trusts_clocks && is_checked(&it.name));
         let trusts_nodes = system
             .properties()
             .modes_that_trust_nodes
             .iter()
             .any(|it| is_checked(it));
-        trusts_clocks && voids_trust_in_clocks(system, &self.nemesis, &options)
-            || trusts_nodes && self.nemesis.contains(&FaultKind::Traitor)
+        trusts_clocks && voids_trust_in_clocks(system, &self.faults.kinds, &options)
+            || trusts_nodes && self.faults.kinds.contains(&FaultKind::Traitor)
     }
 }
 
 /// The read modes whose claims do not depend on clocks.
 pub(super) fn without_trust_in_clocks(
-    modes: Vec<&'static ReadModeInfo>,
+    modes: Vec<OfferedMode>,
     were_asked_for: bool,
-) -> Result<Vec<&'static ReadModeInfo>> {
+) -> Result<Vec<OfferedMode>> {
     let (trusting, others): (Vec<_>, Vec<_>) = modes.into_iter().partition(|mode| mode.trusts_clocks);
     let Some(mode) = trusting.first() else {
         return Ok(others);

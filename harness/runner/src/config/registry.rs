@@ -8,37 +8,31 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
 use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
-use splitbrain_systems::{CATALOG, FileClient, System, catalog_spec};
+use splitbrain_systems::{CATALOG, FileClient, System, TestedSystem, catalog_spec};
 
 use crate::failure::{Failure, Result};
 use crate::workload::checker::Checker;
 use crate::workload::{Model, OPT_IN_WORKLOADS, WORKLOADS, Workload};
 
 /// The systems, drivers, workloads, checkers and faults of a program. The default has the built-in ones.
+#[derive(Clone)]
 pub struct Registry {
-    program: String,
-    systems: Vec<&'static dyn System>,
+    systems: Vec<TestedSystem>,
     /// The same and those of the catalog, whose files are parsed only if they are listed.
-    with_catalog: OnceLock<Vec<&'static dyn System>>,
+    with_catalog: OnceLock<Vec<TestedSystem>>,
     drivers: Vec<&'static dyn Driver>,
     workloads: Vec<&'static Workload>,
     checkers: Vec<&'static dyn Checker>,
     faults: Vec<&'static CustomFault>,
 }
 
-/// Stored runs and the command line name things, so there is one registry for the process.
-static INSTALLED: OnceLock<Registry> = OnceLock::new();
-
-/// The registry of this program: the installed one, or else the default.
-pub fn registry() -> &'static Registry {
-    INSTALLED.get_or_init(Registry::default)
-}
-
 impl Default for Registry {
     fn default() -> Self {
         Self {
-            program: "splitbrain".to_owned(),
-            systems: splitbrain_systems::systems().to_vec(),
+            systems: splitbrain_systems::systems()
+                .iter()
+                .map(|it| TestedSystem::of(*it))
+                .collect(),
             with_catalog: OnceLock::new(),
             drivers: DRIVERS.to_vec(),
             workloads: WORKLOADS.iter().chain(OPT_IN_WORKLOADS).collect(),
@@ -52,7 +46,7 @@ impl Registry {
     /// Adds a system.
     #[must_use]
     pub fn with_system(mut self, system: &'static dyn System) -> Self {
-        self.systems.push(system);
+        self.systems.push(TestedSystem::of(system));
         self
     }
 
@@ -90,36 +84,11 @@ impl Registry {
         self
     }
 
-    /// Sets the name of the program in the commands that repeat a run.
-    #[must_use]
-    pub fn with_program(self, name: &str) -> Self {
-        Self {
-            program: name.to_owned(),
-            ..self
-        }
-    }
-
-    /// The name of the program.
-    #[must_use]
-    pub fn program(&self) -> &str {
-        &self.program
-    }
-
-    /// Makes this the registry of the process. It must be called before any name is looked up.
+    /// Checks what was added.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if a name is invalid or taken, a system or workload refers to something unknown, or a registry is in use.
-    pub fn install(self) -> Result<()> {
-        self.check().map_err(Failure::Usage)?;
-        let faults = self.faults.clone();
-        let in_use = || {
-            Failure::Usage("a registry is already in use; install it once, at the start of main".to_owned())
-        };
-        INSTALLED.set(self).map_err(|_| in_use())?;
-        CustomFault::install(faults).then_some(()).ok_or_else(in_use)
-    }
-
-    fn check(&self) -> std::result::Result<(), String> {
+    /// If a name is invalid or taken, or a system or workload refers to something unknown.
+    pub fn check(&self) -> std::result::Result<(), String> {
         unique("system", self.systems.iter().map(|system| system.name()))?;
         unique("driver", self.drivers.iter().map(|driver| driver.name()))?;
         let aliases = self
@@ -151,7 +120,10 @@ impl Registry {
             format!("{user} refers to the unknown workload `{name}`; register it, or correct the name")
         };
         for workload in &self.workloads {
-            if let Some(name) = workload.requests_of.filter(|name| self.workload(name).is_none()) {
+            if let Some(name) = workload
+                .requests_of
+                .filter(|name| self.registered_workload(name).is_none())
+            {
                 return Err(unknown(workload.name, name));
             }
         }
@@ -162,7 +134,7 @@ impl Registry {
                 .iter()
                 .copied()
                 .flatten()
-                .find(|name| self.workload(name).is_none())
+                .find(|name| self.registered_workload(name).is_none())
             {
                 return Err(unknown(name, workload));
             }
@@ -180,7 +152,7 @@ impl Registry {
 
     /// All systems.
     #[must_use]
-    pub fn systems(&self) -> &[&'static dyn System] {
+    pub fn systems(&self) -> &[TestedSystem] {
         self.with_catalog.get_or_init(|| {
             let names = CATALOG
                 .iter()
@@ -194,7 +166,7 @@ impl Registry {
                     .find(|driver| Some(driver.name()) == file.client.as_ref().map(FileClient::driver))?;
                 file.register(*driver, file.package_directory().as_deref()).ok()
             });
-            self.systems.iter().copied().chain(catalog).collect()
+            self.systems.iter().cloned().chain(catalog).collect()
         })
     }
 
@@ -204,8 +176,8 @@ impl Registry {
     }
 
     /// The bundled or added system with this name. Unlike [`Self::systems`], this does not parse the catalog.
-    pub(super) fn registered(&self, name: &str) -> Option<&'static dyn System> {
-        self.systems.iter().copied().find(|system| system.name() == name)
+    pub(super) fn registered(&self, name: &str) -> Option<TestedSystem> {
+        self.systems.iter().find(|system| system.name() == name).cloned()
     }
 
     /// All drivers.
@@ -222,11 +194,18 @@ impl Registry {
 
     /// The workload of this name, which may be Maelstrom's.
     #[must_use]
-    pub fn workload(&self, name: &str) -> Option<&'static Workload> {
+    pub fn registered_workload(&self, name: &str) -> Option<&'static Workload> {
         self.workloads
             .iter()
             .copied()
             .find(|workload| workload.is_named(name))
+    }
+
+    /// The built-in fault types, and those that were added.
+    #[must_use]
+    pub fn fault_kinds(&self) -> Vec<FaultKind> {
+        let added = self.faults.iter().copied().map(FaultKind::Custom);
+        FaultKind::ALL.into_iter().chain(added).collect()
     }
 
     /// The custom checkers.

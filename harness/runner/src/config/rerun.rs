@@ -1,46 +1,27 @@
-//! The command that runs a test again.
+//! Options as the command line that gives them.
 
 use std::borrow::Cow;
-use std::path::Path;
 
-use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, default_name};
-use super::registry::registry;
-use super::test_file::Test;
+use super::options::TestOptions;
 use crate::output::is_unprintable;
-use crate::units::Timing;
-use crate::workload::Mix;
+use std::path::{Path, PathBuf};
 
-/// The flags that mean nothing to a run without a driver.
-const CLIENT_FLAGS: [&str; 8] = [
-    "flood-rate",
-    "read-mode",
-    "workload",
-    "concurrency",
-    "mix",
-    "keys",
-    "readers",
-    "key-distribution",
-];
 /// The flags that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
 const WRITES_AVOID_FAULTS: &str = "writes-avoid-faults";
 const READ_COST: &str = "read-cost";
 
-/// The command line of `test`, with everything that shapes the run and is not a fixed default.
-#[must_use]
-pub fn command(test: &Test, all_read_modes: bool) -> String {
-    let consent = if test.is_external() {
-        " --allow-external"
-    } else {
-        ""
-    };
-    line("run", &arguments(test, all_read_modes)) + consent
-}
-
 /// This program as the first word of a command: `splitbrain`, or a program that extends it.
 #[must_use]
 pub fn program() -> String {
-    quoted(registry().program())
+    quoted(&program_name())
+}
+
+/// The file name of this program.
+pub(super) fn program_name() -> String {
+    let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
+    let name = program.file_name().unwrap_or_default();
+    name.to_string_lossy().into_owned()
 }
 
 /// The command that repeats the run in `directory`.
@@ -63,156 +44,102 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
     line
 }
 
-/// The [`arguments`] as a child process takes them, one word each.
-#[must_use]
-pub fn words(test: &Test, all_read_modes: bool) -> Vec<String> {
-    let arguments = arguments(test, all_read_modes).into_iter();
-    arguments
-        .map(|(flag, value)| format!("--{flag}={value}"))
-        .collect()
-}
+impl TestOptions {
+    /// The flags of `run` that are set, each with its value. It omits those that do not shape the run, such as `--verbose`.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<(&'static str, String)> {
+        fn text(value: Option<impl ToString>) -> Vec<String> {
+            Vec::from_iter(value.map(|it| it.to_string()))
+        }
+        let list = |values: &[String]| text((!values.is_empty()).then(|| values.join(",")));
+        let path = |path: &Option<PathBuf>| text(path.as_deref().map(Path::display));
+        // Stored IDs are hashes of the arguments in this order.
+        let flags = [
+            ("system", text(self.system.as_ref())),
+            ("mutant", text(self.mutant.as_ref())),
+            (
+                "option",
+                self.option.iter().map(|it| it.replace(',', ",,")).collect(),
+            ),
+            ("nodes", text(self.nodes)),
+            ("observers", text(self.observers)),
+            ("read-mode", list(&self.read_mode)),
+            ("consistency", text(self.consistency.as_ref())),
+            ("availability", text(self.availability)),
+            ("workload", text(self.workload.as_ref())),
+            ("concurrency", text(self.concurrency)),
+            ("rate", text(self.rate)),
+            ("arrivals", text(self.arrivals)),
+            ("mix", text(self.mix)),
+            ("keys", text(self.keys)),
+            ("ops-per-key", text(self.ops_per_key)),
+            ("readers", text(self.readers)),
+            ("writers", text(self.writers)),
+            ("reader-interval", text(self.reader_interval)),
+            ("key-distribution", text(self.key_distribution)),
+            ("move-every", text(self.move_every)),
+            ("flood-rate", text(self.flood_rate)),
+            (WRITES_AVOID_FAULTS, text(self.writes_avoid_faults)),
+            ("latency", text(self.latency)),
+            (READ_COST, text(self.read_cost.map(|it| it.name()))),
+            ("control", text(self.control)),
+            ("schedule", path(&self.schedule)),
+            ("nemesis", list(&self.nemesis)),
+            ("upgrade-to", text(self.upgrade_to.as_ref())),
+            ("fault-time", text(self.fault_time)),
+            ("fault-gap", text(self.fault_gap)),
+            ("fault-weights", text(self.fault_weights.as_ref())),
+            ("fault-overlap", text(self.fault_overlap)),
+            ("timing", text(self.timing)),
+            ("failover-time", text(self.failover_time)),
+            ("recovery-time", text(self.recovery_time)),
+            ("time-limit", text(self.time_limit)),
+            ("speed", text(self.speed)),
+            (STOP_ON_VIOLATION, text(self.stop_on_violation)),
+            ("op-timeout", text(self.op_timeout)),
+            ("check-time-limit", text(self.check_time_limit)),
+            ("name", text(self.name.as_ref())),
+            ("store", path(&self.store)),
+            ("seed", text(self.seed)),
+        ];
+        let pairs =
+            |(flag, values): (&'static str, Vec<String>)| values.into_iter().map(move |value| (flag, value));
+        flags.into_iter().flat_map(pairs).collect()
+    }
 
-/// The flags of `run`, each with its value, that give `test` again.
-#[must_use]
-pub fn arguments(test: &Test, all_read_modes: bool) -> Vec<(&'static str, String)> {
-    let file = test.spec().map(splitbrain_systems::SystemSpec::reference);
-    let system = file.unwrap_or_else(|| test.system.clone());
-    let mut arguments = vec![("system", system)];
-    let mut add = |flag: &'static str, value: String| arguments.push((flag, value));
-    if let Some(mutant) = &test.mutant {
-        add("mutant", format!("{}/{mutant}", test.system));
+    /// The [arguments](Self::arguments) as a child process takes them, one word each.
+    #[must_use]
+    pub fn words(&self) -> Vec<String> {
+        let arguments = self.arguments().into_iter();
+        arguments
+            .map(|(flag, value)| format!("--{flag}={value}"))
+            .collect()
     }
-    for (name, value) in &test.options {
-        let value = test.secrets().masked_option(value);
-        add("option", format!("{name}={}", value.replace(',', ",,")));
+
+    /// The command line of `run` with these options.
+    #[must_use]
+    pub fn command(&self) -> String {
+        let consent = if self.allow_external {
+            " --allow-external"
+        } else {
+            ""
+        };
+        line("run", &self.arguments()) + consent
     }
-    add("nodes", test.layout().voters.to_string());
-    if test.requested_observers() > 0 {
-        add("observers", test.requested_observers().to_string());
+
+    /// The same options without those that generate faults.
+    #[must_use]
+    pub(super) fn without_faults(self) -> Self {
+        Self {
+            nemesis: Vec::new(),
+            fault_time: None,
+            fault_gap: None,
+            fault_weights: None,
+            fault_overlap: None,
+            timing: None,
+            ..self
+        }
     }
-    if !all_read_modes {
-        let modes: Vec<&str> = test.read_modes.iter().map(|mode| mode.name.as_str()).collect();
-        add("read-mode", modes.join(","));
-    }
-    let overridden = test.read_modes.iter().find(|mode| mode.claim_overridden);
-    if let Some(mode) = overridden.or(test.read_modes.first().filter(|_| test.exceeds_assumptions())) {
-        add("consistency", mode.full_claim());
-    }
-    if let Some(availability) = test.availability {
-        add("availability", availability.to_string());
-    }
-    add("workload", test.workload.clone());
-    add("concurrency", test.concurrency.to_string());
-    if let Some(rate) = test.rate {
-        add("rate", rate.to_string());
-        add("arrivals", test.arrivals.to_string());
-    }
-    let default = test
-        .workload()
-        .map_or_else(|_| Mix::default(), |workload| (workload.mix)());
-    if test.mix.weights != default.weights {
-        add("mix", test.mix.weights.to_string());
-    }
-    if test.mix.keys != default.keys {
-        add("keys", test.mix.keys.to_string());
-    }
-    if test.mix.ops_per_key != default.ops_per_key {
-        add("ops-per-key", test.mix.ops_per_key.to_string());
-    }
-    if test.mix.readers_percent != default.readers_percent {
-        add("readers", test.mix.readers_percent.to_string());
-    }
-    if let Some(writers) = test.mix.writers {
-        add("writers", writers.to_string());
-    }
-    if test.mix.reader_interval != default.reader_interval {
-        add("reader-interval", test.mix.reader_interval.to_string());
-    }
-    // Without any option for the keys, the command would get the default load.
-    let needs_key_option = test.has_unchanged_keys() && !test.has_default_keys;
-    if test.mix.key_distribution != default.key_distribution || needs_key_option {
-        add("key-distribution", test.mix.key_distribution.to_string());
-    }
-    if let Some(every) = test.move_every {
-        add("move-every", every.to_string());
-    }
-    if let Some(rate) = test.flood_rate {
-        add("flood-rate", rate.to_string());
-    }
-    if test.writes_avoid_faults {
-        add(WRITES_AVOID_FAULTS, "true".to_owned());
-    }
-    if let Some(latency) = test.latency {
-        add("latency", latency.to_string());
-    }
-    if let Some(scope) = test.read_cost {
-        add(READ_COST, scope.name().to_owned());
-    }
-    if let Some(control) = test.control {
-        add("control", control.to_string());
-    } else if let Some(path) = &test.schedule_file {
-        add("schedule", path.display().to_string());
-    } else if !test.nemesis.is_empty() {
-        add("nemesis", test.fault_names().join(","));
-    }
-    if let Some(target) = &test.upgrade_to {
-        add("upgrade-to", test.secrets().masked_upgrade(target));
-    }
-    if let Some(range) = test.fault_time {
-        add("fault-time", range.to_string());
-    }
-    if let Some(range) = test.fault_gap {
-        add("fault-gap", range.to_string());
-    }
-    if let Some(weights) = &test.fault_weights {
-        add("fault-weights", weights.to_string());
-    }
-    if let Some(overlap) = test.fault_overlap {
-        add("fault-overlap", overlap.to_string());
-    }
-    let time_limit = (!test.has_derived_time_limit).then_some(test.time_limit);
-    let avoids_pacing = !test.is_paced && super::sequence::applies(test, time_limit).unwrap_or(false);
-    if test.timing != Timing::default() || avoids_pacing {
-        add("timing", test.timing.to_string());
-    }
-    if let Some(time) = test.failover_time {
-        add("failover-time", time.to_string());
-    }
-    if let Some(time) = test.recovery_time {
-        add("recovery-time", time.to_string());
-    }
-    if !test.has_derived_time_limit {
-        add("time-limit", test.time_limit.to_string());
-    }
-    if !test.speed.is_real() {
-        add("speed", test.speed.to_string());
-    }
-    if test.stop_on_violation || test.is_decided_by_a_violation() && !test.stops_when_decided {
-        add(STOP_ON_VIOLATION, test.stop_on_violation.to_string());
-    }
-    let usual_op_timeout = test.system().and_then(super::usual_op_timeout);
-    if test.op_timeout != OP_TIMEOUT_DEFAULT || usual_op_timeout.is_ok_and(|usual| usual != test.op_timeout) {
-        add("op-timeout", test.op_timeout.to_string());
-    }
-    if test.check_time_limit != CHECK_TIME_LIMIT_DEFAULT {
-        add("check-time-limit", test.check_time_limit.to_string());
-    }
-    let workload = if test.is_driverless() {
-        super::suite::SUITE
-    } else {
-        &test.workload
-    };
-    if test.name != default_name(&test.system, workload) {
-        add("name", test.name.clone());
-    }
-    if test.store != Path::new(STORE_DEFAULT) {
-        add("store", test.store.display().to_string());
-    }
-    add("seed", test.seed.to_string());
-    if test.is_driverless() {
-        arguments.retain(|(flag, _)| !CLIENT_FLAGS.contains(flag));
-    }
-    arguments
 }
 
 /// A word as a shell reads it back.
@@ -244,9 +171,10 @@ fn shell_word(word: &str) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
-    use super::Test;
     use crate::config::configure;
     use crate::config::options::{TestOptions, parse_command};
+    use crate::config::registry::Registry;
+    use crate::config::test_file::Test;
 
     #[test]
     fn words_that_a_shell_would_break_are_quoted() {
@@ -256,7 +184,7 @@ mod tests {
     }
 
     fn parse(line: &str) -> Test {
-        configure(TestOptions::from_command(line).unwrap()).unwrap()
+        configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
@@ -282,7 +210,7 @@ mod tests {
         for line in lines {
             let test = parse(line);
             let mut again = parse(&test.command);
-            again.started.clone_from(&test.started);
+            again.draft().started.clone_from(&test.started);
             assert_eq!(again, test, "{line}");
         }
     }
@@ -305,22 +233,25 @@ mod tests {
             "a\nb\n\n",
             "\x1b]0;%s\\n'\x071\u{fffe}é",
         ] {
-            let test = configure(TestOptions {
-                system: Some(file.display().to_string()),
-                option: vec![format!("a={value}"), "b=2".to_owned()],
-                store: Some("-store".into()),
-                ..TestOptions::default()
-            })
+            let test = configure(
+                TestOptions {
+                    system: Some(file.display().to_string()),
+                    option: vec![format!("a={value}"), "b=2".to_owned()],
+                    store: Some("-store".into()),
+                    ..TestOptions::default()
+                },
+                &Registry::default(),
+            )
             .unwrap();
             assert_eq!(crate::output::printable(&test.command), test.command);
             let script = format!("printf '%s\\0' {}", test.command);
             let shell = std::process::Command::new("sh").args(["-c", &script]).output();
             let words = String::from_utf8(shell.unwrap().stdout).unwrap();
             let options: TestOptions = parse_command(words.split_terminator('\0')).unwrap();
-            let again = configure(options.with_literal_commas()).unwrap();
+            let again = configure(options.with_literal_commas(), &Registry::default()).unwrap();
             assert_eq!(
-                (again.options, again.store),
-                (test.options, test.store),
+                (&again.settings, &again.store),
+                (&test.settings, &test.store),
                 "{script}"
             );
         }

@@ -5,7 +5,7 @@ use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
-use splitbrain_systems::{PROGRAM, ReadModeInfo, System, SystemSpec};
+use splitbrain_systems::{OfferedMode, PROGRAM, System, SystemSpec};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -23,34 +23,33 @@ use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, witho
 use super::rerun;
 use super::secrets::references;
 use super::suite::SUITE;
-use super::test_file::{Resolved, ShownLogs, Test, node_names};
+use super::test_file::{FaultPlan, LoadPlan, Parts, Resolved, Test, Topology, node_names};
 use super::unused::hidden;
+use crate::config::registry::Registry;
 use crate::failure::{Failure, Result, contradiction};
 use crate::host::HostFacts;
 use crate::output;
 use crate::units::Span;
 use crate::utc::Utc;
 use crate::workload::{Mix, Spacing, Workload};
+use splitbrain_systems::TestedSystem;
 
 /// The test that the options describe.
 ///
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "callers build the options for this call"
-)]
-pub fn configure(options: TestOptions) -> Result<Test> {
-    let system = catalog::system(catalog::asked_for(
+pub fn configure(mut options: TestOptions, registry: &Registry) -> Result<Test> {
+    let system = registry.system(catalog::asked_for(
         options.system.as_deref(),
         options.mutant.as_deref(),
     ))?;
-    external::check_consent(system, options.allow_external)?;
-    let workload = catalog::workload_of(system, options.workload.as_deref())?;
+    external::check_consent(&system, options.allow_external)?;
+    options.latency = options.latency.filter(|it| !it.0.0.is_zero());
     let request = Request {
         options: &options,
-        system,
-        workload,
+        system: &system,
+        workload: registry.workload_of(&system, options.workload.as_deref())?,
+        registry,
     };
     let mut test = request.initial_test()?;
     request.choose_faults(&mut test)?;
@@ -59,7 +58,9 @@ pub fn configure(options: TestOptions) -> Result<Test> {
     request.choose_claims(&mut test, &modes)?;
     request.configure_clients(&mut test)?;
     request.complete_faults(&mut test)?;
-    test.command = rerun::command(&test, test.has_all_read_modes);
+    test.draft().stops_when_decided = options.stop_on_violation.is_none() && test.is_decided_by_a_violation();
+    let pinned = super::pinned::options(&test)?;
+    (test.draft().command, test.draft().options) = (pinned.command(), pinned);
     Ok(test)
 }
 
@@ -67,7 +68,8 @@ pub fn configure(options: TestOptions) -> Result<Test> {
 #[derive(Clone, Copy)]
 struct Request<'a> {
     options: &'a TestOptions,
-    system: &'static dyn System,
+    system: &'a TestedSystem,
+    registry: &'a Registry,
     workload: &'static Workload,
 }
 
@@ -79,127 +81,125 @@ impl Request<'_> {
         let voters = options.nodes.unwrap_or(system.properties().default_size.voters);
         check_size(system, voters, observers)?;
         // The nodes of a file's groups have no clients, like observers without a read mode.
-        let observers = observers + spec.map_or(0, |spec| spec.group_nodes(true));
+        let observers = observers + spec.group_nodes(true);
         let time_limit = options
             .control
             .map_or(TIME_LIMIT_DEFAULT, |_| super::control::TIME_LIMIT);
-        let load = if spec.is_some_and(SystemSpec::is_driverless) {
+        let load = if spec.is_driverless() {
             SUITE
         } else {
             self.workload.name
         };
-        let optional = |what, span: Option<Span>| span.map(|span| positive(what, span)).transpose();
-        Ok(Test {
+        for (what, time) in [
+            ("client switch interval", options.move_every),
+            ("op timeout", options.op_timeout),
+            ("time limit", options.time_limit),
+            ("failover time", options.failover_time),
+            ("recovery time", options.recovery_time),
+            ("check time limit", options.check_time_limit),
+        ] {
+            if time.is_some_and(|it| it.0.is_zero()) {
+                return Err(contradiction(format!("the {what} is 0")));
+            }
+        }
+        Ok(Test::of(Parts {
             splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
             name: plain_name(
                 "run",
                 options.name.unwrap_or_else(|| default_name(system.name(), load)),
             )?,
             started: Utc::now().readable(),
+            options: self.options.clone(),
             seed: options.seed.unwrap_or_else(draw_seed),
             system: system.name().to_owned(),
-            nodes: node_names(
-                (voters + observers).into(),
-                spec.map_or(1, SystemSpec::first_node),
-            ),
-            observers: observers.into(),
-            availability: options.availability,
-            workload: self.workload.name.to_owned(),
-            move_every: optional("client switch interval", options.move_every)?,
-            flood_rate: options.flood_rate,
-            writes_avoid_faults: options.writes_avoid_faults.unwrap_or_default(),
-            latency: options.latency.filter(|it| !it.0.0.is_zero()),
-            read_cost: options.read_cost,
-            op_timeout: positive(
-                "op timeout",
-                options.op_timeout.unwrap_or(usual_op_timeout(system)?),
-            )?,
-            time_limit: positive("time limit", options.time_limit.unwrap_or(time_limit))?,
-            failover_time: optional("failover time", options.failover_time)?,
-            recovery_time: optional("recovery time", options.recovery_time)?,
-            check_time_limit: positive(
-                "check time limit",
-                options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
-            )?,
-            stop_on_violation: options.stop_on_violation.unwrap_or_default(),
-            stops_when_decided: false,
-            fault_time: options.fault_time,
-            fault_gap: options.fault_gap,
-            fault_weights: options.fault_weights,
-            fault_overlap: options.fault_overlap,
-            timing: options.timing.unwrap_or_default(),
+            spec: if spec.has_file() {
+                spec.clone()
+            } else {
+                SystemSpec::of_code(system.name())
+            },
             upgrade_to: options.upgrade_to.map(upgrade_target),
-            schedule_file: options.schedule,
-            control: options.control,
+            cluster: Topology {
+                nodes: node_names((voters + observers).into(), spec.first_node()),
+                observers: observers.into(),
+            },
+            load: LoadPlan {
+                workload: self.workload.name.to_owned(),
+                op_timeout: options.op_timeout.unwrap_or(usual_op_timeout(system)?),
+                time_limit: options.time_limit.unwrap_or(time_limit),
+                // Later steps set the rest of the load.
+                workload_reads: BTreeSet::new(),
+                key_prefix: String::new(),
+                mix: Mix::default(),
+                has_default_keys: false,
+                concurrency: 0,
+                rate: None,
+                arrivals: Spacing::Poisson,
+                threads: Vec::new(),
+                has_derived_time_limit: false,
+            },
+            check_time_limit: options.check_time_limit.unwrap_or(CHECK_TIME_LIMIT_DEFAULT),
             speed: options.speed.unwrap_or_default(),
             sights: options.coverage,
-            is_verbose: options.verbose,
             build_label: options.build.map(build_label).transpose()?,
+            shrunk_from: None,
             store: options.store.unwrap_or_else(|| STORE_DEFAULT.into()),
             host: HostFacts::gather(),
             resolved: Resolved {
-                system: system.into(),
+                registry: self.registry.clone(),
+                system: system.clone().into(),
                 workload: self.workload.into(),
                 ..Resolved::default()
             },
-            spec: spec.cloned().map(Box::new),
-            // Later steps set the rest.
+            // Later steps set these.
             command: String::new(),
             mutant: None,
-            options: BTreeMap::new(),
+            settings: BTreeMap::new(),
             read_modes: Vec::new(),
             has_all_read_modes: false,
-            workload_reads: BTreeSet::new(),
-            key_prefix: String::new(),
-            allows_external: false,
-            mix: Mix::default(),
-            has_default_keys: false,
-            concurrency: 0,
-            rate: None,
-            arrivals: Spacing::Poisson,
-            threads: Vec::new(),
-            has_derived_time_limit: false,
-            is_paced: false,
-            traffic: None,
-            omission: None,
-            unavailable_faults: Vec::new(),
-            measured_failover_time: None,
-            nemesis: Vec::new(),
-            fault_variants: BTreeSet::new(),
-            schedule: Schedule::default(),
-            shrunk_from: None,
-            shown_logs: ShownLogs::default(),
-        })
+            faults: FaultPlan::default(),
+            stops_when_decided: false,
+        }))
     }
 
     fn choose_faults(self, test: &mut Test) -> Result<()> {
         let mut options = self.options.clone();
         // The groups are rendered with them.
-        test.options = system_options(self.system, &options.option)?;
+        test.draft().settings = system_options(self.system, &options.option)?;
         test.find_secrets();
-        (options.nemesis, test.unavailable_faults) = super::default_faults::expand(self.options, test)?;
-        for sentence in &test.unavailable_faults {
+        (options.nemesis, test.draft().faults.unavailable) =
+            super::default_faults::expand(self.options, test)?;
+        for sentence in &test.faults.unavailable {
             output::note_once(&format!("note: {sentence}"));
         }
         let (chosen, schedule) = faults(&options, self.system, test)?;
-        (test.nemesis, test.fault_variants, test.schedule) = (chosen.kinds, chosen.variants, schedule);
-        external::check_faults(self.system, &test.nemesis)?;
-        nodes_can_lie(self.system, &test.nemesis)
+        (
+            test.draft().faults.kinds,
+            test.draft().faults.variants,
+            test.draft().faults.schedule,
+        ) = (chosen.kinds, chosen.variants, schedule);
+        external::check_faults(self.system, &test.faults.kinds)?;
+        nodes_can_lie(self.system, &test.faults.kinds)
     }
 
     /// The requested read modes, or all whose claims apply to the workload and the faults.
-    fn usable_read_modes(self, test: &Test) -> Result<Vec<&'static ReadModeInfo>> {
+    fn usable_read_modes(self, test: &Test) -> Result<Vec<OfferedMode>> {
         let Self { options, system, .. } = self;
         let are_named = !options.read_mode.is_empty();
-        let mut modes = read_modes(system, &options.read_mode, test.observers as u16)?;
+        let mut modes = read_modes(
+            system,
+            &options.read_mode,
+            test.cluster.observers as u16,
+            test.registry(),
+        )?;
         if !are_named {
             claims::keep_usable(system, &mut modes, self.workload);
         }
         modes = one_level(system, modes, are_named)?;
-        if options.consistency.is_none() && voids_trust_in_clocks(system, &test.nemesis, &options.option) {
+        if options.consistency.is_none() && voids_trust_in_clocks(system, &test.faults.kinds, &options.option)
+        {
             modes = without_trust_in_clocks(modes, are_named)?;
         }
-        if options.consistency.is_none() && test.nemesis.contains(&FaultKind::Traitor) {
+        if options.consistency.is_none() && test.faults.kinds.contains(&FaultKind::Traitor) {
             modes = without_trust_in_nodes(system, modes, are_named)?;
         }
         Ok(modes)
@@ -210,20 +210,20 @@ impl Request<'_> {
         let Self { options, system, .. } = self;
         let mut notes = super::unused::notes(options, self.workload, system.spec());
         if let Some(name) = &options.mutant {
-            let mutant = catalog::mutant(system, name)?;
+            let mutant = self.registry.mutant(system, name)?;
             notes.extend(hidden(mutant, self.workload.name));
-            test.mutant = Some(mutant.name.to_owned());
+            test.draft().mutant = Some(mutant.name.to_owned());
         }
         for note in notes {
             output::note_once(&format!("note: {note}"));
         }
-        let invalid = if system.spec().is_some() {
+        let invalid = if system.spec().has_file() {
             Failure::Usage
         } else {
             contradiction
         };
         for note in system
-            .check_cluster(test.layout().voters as u16, &test.options)
+            .check_cluster(test.layout().voters as u16, &test.settings)
             .map_err(invalid)?
         {
             output::note(&format!("note: {note}"));
@@ -231,14 +231,14 @@ impl Request<'_> {
         Ok(())
     }
 
-    fn choose_claims(self, test: &mut Test, modes: &[&'static ReadModeInfo]) -> Result<()> {
+    fn choose_claims(self, test: &mut Test, modes: &[OfferedMode]) -> Result<()> {
         let (claim, are_named) = (
             self.options.consistency.as_deref(),
             !self.options.read_mode.is_empty(),
         );
-        test.read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
-        test.has_all_read_modes =
-            test.read_modes.len() == all_read_modes(self.system, test.observers as u16).count();
+        test.draft().read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
+        test.draft().has_all_read_modes =
+            test.read_modes.len() == all_read_modes(self.system, test.cluster.observers as u16).count();
         Ok(())
     }
 
@@ -247,13 +247,14 @@ impl Request<'_> {
             options,
             system,
             workload,
+            ..
         } = self;
-        let (layout, time_limit) = (test.layout(), test.time_limit);
-        test.mix = mix(options, system, workload)?;
-        test.has_default_keys = workload.ops.is_none()
+        let (layout, time_limit) = (test.layout(), test.load.time_limit);
+        test.draft().load.mix = mix(options, system, workload)?;
+        test.draft().load.has_default_keys = workload.ops.is_none()
             && (options.keys, options.ops_per_key, options.key_distribution) == (None, None, None);
         super::latency::check(test)?;
-        if test.writes_avoid_faults && workload.ops.is_some() {
+        if test.options.writes_avoid_faults.unwrap_or_default() && workload.ops.is_some() {
             return Err(contradiction(format!(
                 "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
                 workload.name
@@ -263,9 +264,9 @@ impl Request<'_> {
         let rounds_min = if test.has_clients_at_spare() { 3 } else { 0 };
         let usual = system.properties().default_size.clients.max(rounds_min) * layout.pairs();
         // While a writer or a reader waits for its timeout, a second one keeps reaching that node. The rate bounds their cost.
-        let is_doubled = test.has_default_keys
+        let is_doubled = test.load.has_default_keys
             && test.read_modes.len() == 1
-            && system.spec().is_some_and(|file| !file.sets_clients())
+            && !system.spec().sets_clients()
             && usual_rate(system, workload, None).is_some();
         let usual = if is_doubled {
             // A fault must catch a request to an application at the right step.
@@ -273,27 +274,34 @@ impl Request<'_> {
         } else {
             usual
         };
-        test.concurrency = concurrency(options.concurrency, test.nodes.len() as u16, usual)?;
+        test.draft().load.concurrency =
+            concurrency(options.concurrency, test.cluster.nodes.len() as u16, usual)?;
         let rate = options.rate.or(usual_rate(system, workload, Some(time_limit)));
-        (test.rate, test.arrivals) = pace(rate, options.arrivals)?;
+        (test.draft().load.rate, test.draft().load.arrivals) = pace(rate, options.arrivals)?;
         if test
+            .options
             .flood_rate
-            .is_some_and(|flood| test.rate.is_none_or(|rate| f64::from(flood) < rate))
+            .is_some_and(|flood| test.load.rate.is_none_or(|rate| f64::from(flood) < rate))
         {
             return Err(Failure::Usage(
                 "--flood-rate needs a lower --rate; give both".to_owned(),
             ));
         }
-        if let Some(max) = rate_max(workload, time_limit).filter(|max| test.rate > Some(*max)) {
+        if let Some(max) = rate_max(workload, time_limit).filter(|max| test.load.rate > Some(*max)) {
             output::note_once(&format!(
                 "note: the set may grow too large to be read, which gives `unknown`; for a load of {time_limit}, use --rate {max} or less"
             ));
         }
-        let placements = test.mix.place(&layout, test.concurrency);
-        every_mode_is_read(&placements, test.mix.weights, &test.read_modes)?;
-        test.threads = Test::name_threads(&placements, &test.nodes, &test.read_modes);
+        let placements = test.load.mix.place(&layout, test.load.concurrency);
+        every_mode_is_read(&placements, test.load.mix.weights, &test.read_modes)?;
+        test.draft().load.threads = Test::name_threads(&placements, &test.cluster.nodes, &test.read_modes);
         if test.is_driverless() {
-            (test.read_modes, test.threads, test.concurrency, test.rate) = (Vec::new(), Vec::new(), 0, None);
+            (
+                test.draft().read_modes,
+                test.draft().load.threads,
+                test.draft().load.concurrency,
+                test.draft().load.rate,
+            ) = (Vec::new(), Vec::new(), 0, None);
         }
         Ok(())
     }
@@ -304,18 +312,18 @@ impl Request<'_> {
         super::groups::requested_variants(test)?;
         super::suite::Settings::of(test)?;
         test.expected_exits()?;
-        external::complete(test, self.options.allow_external)?;
-        test.is_paced =
-            self.options.timing.is_none() && super::sequence::applies(test, self.options.time_limit)?;
-        super::faults::complete(test, self.options.time_limit)?;
-        super::groups::check_schedule(test, &test.schedule)?;
+        external::complete(test)?;
+        test.draft().faults.is_paced =
+            self.options.timing.is_none() && !test.has_own_timing() && !test.faults.kinds.is_empty();
+        super::faults::complete(test)?;
+        super::groups::check_schedule(test, &test.faults.schedule)?;
         super::upgrade::upgraded(test)?;
         super::minority::corruptible_nodes(test)?;
         super::membership::check(
             self.system,
-            &test.schedule,
+            &test.faults.schedule,
             test.layout().voters as u16,
-            test.observers as u16,
+            test.cluster.observers as u16,
         )?;
         super::membership::place_clients(test);
         Ok(())
@@ -323,7 +331,7 @@ impl Request<'_> {
 }
 
 /// The settings of the system, each once; a later one replaces an earlier.
-pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<BTreeMap<String, String>> {
+pub(super) fn system_options(system: &TestedSystem, wanted: &[String]) -> Result<BTreeMap<String, String>> {
     let mut options = BTreeMap::new();
     for text in wanted {
         let Some((name, value)) = text.split_once('=') else {
@@ -334,7 +342,7 @@ pub(super) fn system_options(system: &dyn System, wanted: &[String]) -> Result<B
         let value = &references::substituted(value, &references::resolve(value, None)?);
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Each node has its own working directory, and a bare name would be searched in the `PATH`.
-        let program = (name == PROGRAM && system.spec().is_none_or(SystemSpec::has_server))
+        let program = (name == PROGRAM && (!system.spec().has_file() || system.spec().has_server()))
             .then(|| path::absolute(value).ok());
         let value = match program.flatten() {
             Some(program) => program.display().to_string(),
@@ -356,7 +364,7 @@ fn upgrade_target(target: String) -> String {
     }
 }
 
-fn check_size(system: &dyn System, voters: u16, observers: u16) -> Result<()> {
+fn check_size(system: &TestedSystem, voters: u16, observers: u16) -> Result<()> {
     if observers > 0 && !system.properties().has_observers {
         return Err(contradiction(format!(
             "{} does not support observers; omit --observers",
@@ -381,14 +389,6 @@ fn build_label(label: String) -> Result<String> {
         )));
     }
     Ok(label)
-}
-
-fn positive(what: &str, span: Span) -> Result<Span> {
-    if span.0.is_zero() {
-        Err(contradiction(format!("the {what} is 0")))
-    } else {
-        Ok(span)
-    }
 }
 
 /// The name of `what` in the store, if it can be one.
@@ -418,7 +418,7 @@ mod tests {
     use crate::config::options::TestOptions;
 
     fn test(line: &str) -> Test {
-        configure(TestOptions::from_command(line).unwrap()).unwrap()
+        configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
@@ -430,7 +430,7 @@ mod tests {
             ("log --time-limit 8h", 1000.0),
         ] {
             assert_eq!(
-                test(&format!("splitbrain run --workload {options}")).rate,
+                test(&format!("splitbrain run --workload {options}")).load.rate,
                 Some(rate)
             );
         }
@@ -440,12 +440,12 @@ mod tests {
     fn same_seed_same_schedule() {
         let line = "splitbrain run --nemesis partition,kill,pause --seed";
         assert_eq!(
-            test(&format!("{line} 5")).schedule,
-            test(&format!("{line} 5")).schedule
+            test(&format!("{line} 5")).faults.schedule,
+            test(&format!("{line} 5")).faults.schedule
         );
         assert_ne!(
-            test(&format!("{line} 5")).schedule,
-            test(&format!("{line} 6")).schedule
+            test(&format!("{line} 5")).faults.schedule,
+            test(&format!("{line} 6")).faults.schedule
         );
     }
 
@@ -464,13 +464,14 @@ mod tests {
     fn by_default_every_node_has_a_client_of_every_read_mode() {
         let test = test("splitbrain run --nodes 5");
         let mut pairs: Vec<_> = test
+            .load
             .threads
             .iter()
             .map(|thread| (&thread.node, &thread.read_mode))
             .collect();
         pairs.sort_unstable();
         pairs.dedup();
-        assert_eq!(pairs.len(), test.nodes.len() * test.read_modes.len());
+        assert_eq!(pairs.len(), test.cluster.nodes.len() * test.read_modes.len());
     }
 
     #[test]
@@ -482,7 +483,8 @@ mod tests {
                 "the mix has no reads",
             ),
         ] {
-            let failure = configure(TestOptions::from_command(line).unwrap()).unwrap_err();
+            let failure =
+                configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap_err();
             assert!(matches!(failure, Failure::Usage(_)));
             assert!(failure.to_string().contains(expected), "{failure}");
         }
@@ -493,7 +495,7 @@ mod tests {
     #[test]
     fn a_mode_that_trusts_clocks_is_omitted_under_clock_faults() {
         let lease = |line: &str| {
-            configure(TestOptions::from_command(line).unwrap())
+            configure(TestOptions::from_command(line).unwrap(), &Registry::default())
                 .map(|test| test.read_modes.iter().any(|mode| mode.name == "lease"))
         };
         let run = "splitbrain run --nemesis";
@@ -524,9 +526,9 @@ mod tests {
 
     #[test]
     fn every_systems_claims_are_models_of_the_checker() {
-        for system in crate::config::registry::registry().systems() {
+        for system in Registry::default().systems() {
             for mode in system.read_modes() {
-                let claim = claims::split(mode.claim).0;
+                let claim = claims::split(&mode.claim).0;
                 let is_level = claim.parse::<splitbrain_isolation::Level>().is_ok();
                 assert!(
                     catalog::model(claim).is_ok() || is_level,
@@ -544,7 +546,7 @@ mod tests {
         let path = directory.path().join("test.json");
         let test = test("splitbrain run --nemesis partition --rate 10 --consistency linearizable");
         std::fs::write(&path, test.to_json()).unwrap();
-        assert_eq!(Test::read(&path).unwrap(), test);
+        assert_eq!(Test::read(&path, &Registry::default()).unwrap(), test);
     }
 
     #[test]
@@ -556,7 +558,7 @@ mod tests {
         let json: serde_json::Value = serde_json::from_str(&test.to_json()).unwrap();
         assert_eq!(json["read_modes"][0]["per_connection"], true);
         std::fs::write(&path, test.to_json()).unwrap();
-        assert_eq!(Test::read(&path).unwrap(), test);
+        assert_eq!(Test::read(&path, &Registry::default()).unwrap(), test);
     }
 
     #[test]

@@ -36,6 +36,7 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::units::Span;
 use crate::workload::mix_seed;
+use std::collections::BTreeSet;
 
 /// The size limit of a schedule, in MiB: room for more than 100,000 faults.
 const MIB_MAX: u64 = 16;
@@ -69,7 +70,7 @@ struct File {
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Entry {
-    kind: FaultKind,
+    kind: String,
     variant: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     scope: Option<String>,
@@ -104,7 +105,14 @@ enum Seed {
 /// [`Failure::Usage`], which names the file, if it cannot be read, is no schedule, or contradicts itself, the cluster
 /// or the time limit.
 pub fn read(path: &Path, nodes: (usize, u16), time_limit: Span, run_seed: u64) -> Result<Schedule> {
-    read_with_names(path, &NodeNames::default(), nodes, time_limit, run_seed)
+    read_with_names(
+        path,
+        &NodeNames::default(),
+        nodes,
+        time_limit,
+        run_seed,
+        &FaultKind::ALL,
+    )
 }
 
 /// The same for a schedule that may also name groups and containers.
@@ -114,6 +122,7 @@ pub(super) fn read_with_names(
     (nodes, first_node): (usize, u16),
     time_limit: Span,
     run_seed: u64,
+    kinds: &[FaultKind],
 ) -> Result<Schedule> {
     let fail = |error: &dyn std::fmt::Display| {
         Failure::Usage(format!("cannot use the schedule {}: {error}", path.display()))
@@ -127,7 +136,7 @@ pub(super) fn read_with_names(
     for (id, entry) in (0..).zip(file.fault) {
         events.push(
             entry
-                .scheduled(id, run_seed, names, first_node)
+                .scheduled(id, run_seed, names, first_node, kinds)
                 .map_err(|error| fail(&error))?,
         );
     }
@@ -219,7 +228,7 @@ pub fn to_toml(schedule: &Schedule, faults: &[FaultRecord], first_node: u16) -> 
         let chosen = struck.filter(|_| scheduled.variant.chooses_when_it_strikes() && !is_relative);
         let nodes = chosen.map_or(&[][..], |fault| &fault.nodes);
         Entry {
-            kind: scheduled.variant.kind(),
+            kind: scheduled.variant.kind().name().to_owned(),
             variant: scheduled.variant.unscoped().name().to_owned(),
             scope: scheduled.variant.scope().map(|scope| scope.to_string()),
             start: Span::millis(scheduled.start_ms),
@@ -255,11 +264,13 @@ impl Entry {
         run_seed: u64,
         node_names: &NodeNames,
         first_node: u16,
+        kinds: &[FaultKind],
     ) -> std::result::Result<ScheduledFault, String> {
-        let what = format!("variant of {}", self.kind);
-        let known = Vec::from_iter(FaultSpec::all(self.kind).into_iter().map(|it| (it.name(), it)));
+        let kind = FaultKind::find(&self.kind, kinds).map_err(|error| format!("in fault {id}: {error}"))?;
+        let what = format!("variant of {kind}");
+        let known = Vec::from_iter(FaultSpec::all(kind).into_iter().map(|it| (it.name(), it)));
         let find = || names::find(&what, &self.variant, &known, |(name, _)| name).map(|(_, fault)| *fault);
-        let variant = FaultSpec::named(self.kind, &self.variant).map_or_else(find, Ok);
+        let variant = FaultSpec::named(kind, &self.variant).map_or_else(find, Ok);
         let variant = variant.map_err(|failure| format!("in fault {id}: {failure}"))?;
         let seed = match self.seed {
             Some(seed) => seed
@@ -295,6 +306,9 @@ impl Entry {
             alone: self.alone,
             nodes,
             seed,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         })
     }
 }

@@ -1,14 +1,15 @@
-//! The default schedule of a run, and when it applies. `faults/pacing.rs` adapts it to the cluster.
+//! The default schedule of a run.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::{Schedule, Sequence};
+use splitbrain_nemesis::schedule::{Intervals, Schedule, Sequence};
 
 use super::actions::name_actions;
 use super::defaults::TIME_LIMIT_DEFAULT;
 use super::faults::{Generated, LONG_FAULT_MAX_MS, TAIL_MS, targets};
+use super::groups::Traffic;
 use super::test_file::Test;
 use super::time_scale::{Failover, LONG_FAULT, TimeScale};
 use crate::failure::{Result, contradiction};
@@ -30,35 +31,24 @@ pub(crate) enum Omission {
     Unserved,
 }
 
-/// Whether a schedule file or an option says when the faults occur.
-pub(crate) fn has_own_timing(test: &Test) -> bool {
-    test.schedule_file.is_some()
-        || test.control.is_some()
-        || test.timing != Timing::default()
-        || test.fault_time.or(test.fault_gap).is_some()
-        || test.fault_weights.is_some()
-        || test.fault_overlap.is_some()
-}
-
-/// Whether the options of `test` allow the default schedule. A `time_limit` must leave as much time for waits as for faults.
-pub(super) fn applies(test: &Test, time_limit: Option<Span>) -> Result<bool> {
-    if has_own_timing(test) || test.nemesis.is_empty() {
-        return Ok(false);
+impl Test {
+    /// Whether a schedule file or an option says when the faults occur.
+    pub(crate) fn has_own_timing(&self) -> bool {
+        self.options.schedule.is_some()
+            || self.options.control.is_some()
+            || self.options.timing.unwrap_or_default() != Timing::default()
+            || self.options.fault_time.or(self.options.fault_gap).is_some()
+            || self.options.fault_weights.is_some()
+            || self.options.fault_overlap.is_some()
     }
-    let Some(time_limit) = time_limit else {
-        return Ok(true);
-    };
-    // The answer must not depend on the seed.
-    let mut test = test.clone();
-    test.seed = 0;
-    let test = &test;
-    Ok(time_limit.0 >= 2 * generate(test, &TimeScale::of(test)?, None)?.time_limit.0)
 }
 
 /// The default schedule. Without a `time_limit`, the load lasts until every type has occurred.
-pub(super) fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>) -> Result<Generated> {
-    let end_ms = time_limit.unwrap_or(TIME_LIMIT_DEFAULT).as_millis() - TAIL_MS;
-    let schedule = schedule(test, scale, time_limit, end_ms)?;
+pub(super) fn generate(test: &Test, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
+    let time_limit = test.options.time_limit;
+    let limit_ms = time_limit.unwrap_or(TIME_LIMIT_DEFAULT).as_millis();
+    let end_ms = limit_ms.saturating_sub(Intervals::for_time_limit(limit_ms).tail_ms);
+    let schedule = schedule(test, scale, (time_limit, end_ms), traffic)?;
     let needed = Span::seconds((schedule.end_ms() + TAIL_MS / 2).div_ceil(1_000));
     Ok(Generated {
         schedule,
@@ -70,50 +60,56 @@ pub(super) fn generate(test: &Test, scale: &TimeScale, time_limit: Option<Span>)
 pub(super) fn schedule(
     test: &Test,
     scale: &TimeScale,
-    time_limit: Option<Span>,
-    end_ms: u64,
+    (time_limit, end_ms): (Option<Span>, u64),
+    traffic: Option<&Traffic>,
 ) -> Result<Schedule> {
     let system = test.system()?;
     let [partition_ms, pause_ms] = long_faults(scale, time_limit).map(|time| Span(time).as_millis());
     let count = targets(system, test);
-    let (groups, links) = test.covered_groups()?;
+    let (groups, links) = test.covered_groups(traffic)?;
     let sequence = Sequence {
         groups,
         links,
-        kinds: test.nemesis.clone(),
-        variants: test.fault_variants.clone(),
+        kinds: test.faults.kinds.clone(),
+        variants: test.faults.variants.clone(),
         count,
         nodes: lasting_nodes(test, count),
         has_leader: system.properties().has_leader,
         actions: system.properties().actions.len(),
         partition_ms,
         pause_ms,
+        limit_ms: time_limit.map(Span::as_millis),
     };
     let mut schedule: Schedule =
         (sequence.generate(mix_seed(test.seed, "nemesis"), end_ms)).map_err(contradiction)?;
     name_actions(&mut schedule, system)?;
     // A replay of the stored schedule must see a failover too.
     if scale.awaits_failover(&schedule) {
-        schedule.failover_wait_ms = Some(Span(scale.failover_wait()).as_millis());
+        schedule.failover_wait_ms = Some(scale.failover_wait_ms(time_limit));
     }
     Ok(schedule)
 }
 
-/// The durations of the first partition and the first pause.
+/// The durations of the first partition and the first pause. A `time_limit` bounds their shares of the load.
 fn long_faults(scale: &TimeScale, time_limit: Option<Span>) -> [Duration; 2] {
-    match scale.failover {
+    let share = |tenths: u32| time_limit.map(|limit| limit.0 / 10 * tenths);
+    let at_most = |time: Duration, tenths| share(tenths).map_or(time, |share| share.min(time));
+    let [partition, pause] = match scale.failover {
         _ if scale.is_base => BASE_LONG_FAULTS,
         Failover::Never => {
-            let share_ms = time_limit.map_or(0, |limit| LONG_FAULT_MAX_MS.min(limit.as_millis() / 5 * 2));
-            [LONG_FAULT.max(Duration::from_millis(share_ms)), LONG_FAULT]
+            let partition = share(4).map_or(LONG_FAULT, |share| {
+                share.min(Duration::from_millis(LONG_FAULT_MAX_MS))
+            });
+            return [partition, at_most(LONG_FAULT, 2)];
         }
         Failover::Unstated | Failover::Expected => FAILOVER_LONG_FAULTS,
-    }
+    };
+    [at_most(partition, 2), at_most(pause, 1)]
 }
 
 /// The nodes among the first `count` that cannot complete, and so can be named in advance.
 fn lasting_nodes(test: &Test, count: usize) -> Vec<Node> {
-    let mut processes = test.spec().into_iter().flat_map(|file| &file.processes);
+    let mut processes = test.spec().processes.iter();
     let lasting = match processes.any(|process| process.may_exit || process.oneshot) {
         true if test.is_driverless() => 0,
         true => test.layout().voters,
@@ -128,10 +124,15 @@ fn lasting_nodes(test: &Test, count: usize) -> Vec<Node> {
 mod tests {
     use super::*;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
     use crate::config::{configure, drawn};
 
     fn test(options: &str) -> Test {
-        configure(TestOptions::from_command(&format!("splitbrain run {options}")).unwrap()).unwrap()
+        configure(
+            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+            &Registry::default(),
+        )
+        .unwrap()
     }
 
     #[test]
@@ -143,9 +144,13 @@ mod tests {
         ] {
             for seed in 0..20 {
                 let test = test(&format!("{options} --seed {seed}"));
-                assert_eq!(test.schedule.kinds(), test.nemesis, "{options} --seed {seed}");
-                assert!(test.schedule.end_ms() < test.time_limit.as_millis());
-                assert_eq!(drawn(&test).unwrap(), test.schedule);
+                assert_eq!(
+                    test.faults.schedule.kinds(),
+                    test.faults.kinds,
+                    "{options} --seed {seed}"
+                );
+                assert!(test.faults.schedule.end_ms() < test.load.time_limit.as_millis());
+                assert_eq!(drawn(&test).unwrap(), test.faults.schedule);
             }
         }
     }
@@ -161,7 +166,7 @@ mod tests {
             ("--fault-gap 1s", false),
         ] {
             assert_eq!(
-                test(&format!("--nemesis kill {options}")).is_paced,
+                test(&format!("--nemesis kill {options}")).faults.is_paced,
                 is_paced,
                 "{options}"
             );
@@ -171,7 +176,7 @@ mod tests {
     #[test]
     fn a_long_run_without_failovers_outlasts_a_replication_timeout() {
         let test = test("--system postgresql --observers 2 --nemesis partition,pause --time-limit 3m");
-        assert_eq!(test.schedule.events[0].duration(), Duration::from_secs(65));
-        assert!(test.is_paced && test.schedule.end_ms() < 180_000);
+        assert_eq!(test.faults.schedule.events[0].duration(), Duration::from_secs(65));
+        assert!(test.faults.is_paced && test.faults.schedule.end_ms() < 180_000);
     }
 }

@@ -12,6 +12,7 @@ use splitbrain_systems::{Clocks, System};
 use super::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
+use splitbrain_systems::TestedSystem;
 
 /// The value of `--speed`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,14 +127,14 @@ impl From<Speed> for serde_json::Value {
 
 /// Whether virtual clocks inject the clock faults of this system.
 #[must_use]
-pub fn uses_virtual_clocks(system: &dyn System) -> bool {
+pub fn uses_virtual_clocks(system: &TestedSystem) -> bool {
     // A probe starts a process.
     static ARE_AVAILABLE: LazyLock<bool> =
         LazyLock::new(|| splitbrain_clock::is_virtual() || splitbrain_clock::probe().is_ok());
     match system.properties().clocks {
         Clocks::Orders => false,
         // For the servers of the catalog, libfaketime is only the fallback.
-        Clocks::Preload => system.spec().is_some_and(|it| it.has_server()) && *ARE_AVAILABLE,
+        Clocks::Preload => system.spec().has_server() && *ARE_AVAILABLE,
         Clocks::Fixed(_) => true,
     }
 }
@@ -142,10 +143,11 @@ impl Test {
     /// Whether it has clock faults that virtual clocks inject.
     pub(crate) fn skews_virtual_clocks(&self) -> bool {
         let mut kinds = self
+            .faults
             .schedule
             .kinds()
             .into_iter()
-            .chain(self.nemesis.iter().copied());
+            .chain(self.faults.kinds.iter().copied());
         kinds.any(FaultKind::strikes_clocks) && self.system().is_ok_and(uses_virtual_clocks)
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Settings {
 impl Settings {
     /// The settings, if the test has a suite.
     pub(crate) fn of(test: &Test) -> Result<Option<Self>> {
-        let Some(file) = test.spec().filter(|file| file.has_suite()) else {
+        let Some(file) = Some(test.spec()).filter(|file| file.has_suite()) else {
             return Ok(None);
         };
         let timeout = file.test_timeout.as_ref().map(|text| text.parse::<Span>());
@@ -68,9 +68,7 @@ fn patterns(file: &SystemSpec, key: &str, patterns: &[String]) -> Result<Vec<Reg
 impl Test {
     /// The exits that its system file declares.
     pub(crate) fn expected_exits(&self) -> Result<ExpectedExits> {
-        let Some(file) = self.spec() else {
-            return Ok(ExpectedExits::default());
-        };
+        let file = self.spec();
         Ok(ExpectedExits {
             patterns: patterns(file, "expected-exits", &file.expected_exits)?,
             on_corruption: file.exits_on_corruption,
@@ -80,6 +78,6 @@ impl Test {
     /// Whether it has no clients and no history, only a suite.
     #[must_use]
     pub fn is_driverless(&self) -> bool {
-        self.spec().is_some_and(SystemSpec::is_driverless)
+        self.spec().is_driverless()
     }
 }

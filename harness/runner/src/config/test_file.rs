@@ -1,9 +1,10 @@
-//! `test.json`: the whole configuration of a run, as it is used and as it is kept.
+//! The plan of a run: its options, with every name resolved and every default applied.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::{fmt, fs};
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
@@ -19,7 +20,9 @@ use super::claims::PER_CONNECTION;
 use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
-use super::registry::registry;
+use super::options::TestOptions;
+use super::registry::Registry;
+use super::rerun;
 use super::secrets::Secrets;
 use super::sequence::Omission;
 use super::speed::Speed;
@@ -30,10 +33,23 @@ use crate::user_workload::{self, Program};
 use crate::workload::{
     Mix, OPT_IN_WORKLOADS, OpGenerator, Ops, Spacing, WORKLOADS, Weights, Workload, default_load, ops,
 };
+use splitbrain_systems::TestedSystem;
 
-/// The configuration of one run, everything looked up and nothing left to default.
+/// The plan of one run. It is cheap to clone, and only this module's parent can change one.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Test(Arc<Parts>);
+
+impl Deref for Test {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+/// The content of a [`Test`], and of `test.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Test {
+pub struct Parts {
     /// The version of the harness.
     pub splitbrain: String,
     /// The run's name in the store.
@@ -42,31 +58,88 @@ pub struct Test {
     pub started: String,
     /// The command that runs it again.
     pub command: String,
+    /// The options of that command. They have references in the place of secrets.
+    #[serde(rename = "arguments", with = "super::stored_plan::arguments")]
+    pub options: TestOptions,
     /// The seed of everything random.
     pub seed: u64,
-    /// The system.
+    /// The name of the system.
     pub system: String,
-    /// The file that describes the system, as it was when the run was configured.
-    #[serde(rename = "own_system", default, skip_serializing_if = "Option::is_none")]
-    pub spec: Option<Box<SystemSpec>>,
+    /// Its description, as it was when the run was planned.
+    #[serde(
+        rename = "own_system",
+        default = "unnamed",
+        skip_serializing_if = "is_of_code"
+    )]
+    pub(super) spec: SystemSpec,
     /// Its planted bug, without the system's name.
     pub mutant: Option<String>,
-    /// The system's settings that differ from its own defaults.
-    #[serde(default)]
-    pub options: BTreeMap<String, String>,
-    /// The nodes' names: the voters', then the observers'.
-    pub nodes: Vec<String>,
-    /// How many of the nodes, the last ones, are observers.
-    #[serde(default)]
-    pub observers: usize,
-    /// The read modes in use.
+    /// Its settings that differ from its own defaults.
+    #[serde(rename = "options", default)]
+    pub settings: BTreeMap<String, String>,
+    /// The value of `--upgrade-to`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade_to: Option<String>,
+    /// The nodes.
+    #[serde(flatten)]
+    pub cluster: Topology,
+    /// The read modes in use, with their claims.
     pub read_modes: Vec<JudgedMode>,
-    /// Whether those are all that the cluster has, so that `command` names none.
+    /// Whether those are all that the cluster has.
     #[serde(default)]
     pub has_all_read_modes: bool,
-    /// The fraction of requests that must succeed.
+    /// What the clients do.
+    #[serde(flatten)]
+    pub load: LoadPlan,
+    /// The faults. They are read separately, because only the registry knows their types.
+    #[serde(flatten, skip_deserializing)]
+    pub faults: FaultPlan,
+    /// How fast its clocks run. Its durations are in the system's time. A stored plan has the speed that was used.
+    #[serde(default, skip_serializing_if = "Speed::is_real")]
+    pub speed: Speed,
+    /// Whether it stops at a violation without `--stop-on-violation`. A crash then does not stop it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stops_when_decided: bool,
+    /// How long each read mode may be checked.
+    pub check_time_limit: Span,
+    /// The value of `--coverage`, which is not part of `command`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sights: bool,
+    /// The value of `--build`. It is not part of `command`, which may later test another build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub availability: Option<Availability>,
+    pub(crate) build_label: Option<String>,
+    /// The run that this is a smaller one of, if it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shrunk_from: Option<PathBuf>,
+    /// The store.
+    pub store: PathBuf,
+    /// The host.
+    pub host: HostFacts,
+    #[serde(skip)]
+    pub(super) resolved: Resolved,
+}
+
+fn unnamed() -> SystemSpec {
+    SystemSpec::of_code("")
+}
+
+fn is_of_code(spec: &SystemSpec) -> bool {
+    !spec.has_file()
+}
+
+/// The nodes of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topology {
+    /// Their names: those of the voters, and then those of the observers.
+    pub nodes: Vec<String>,
+    /// How many of them, the last ones, are observers.
+    #[serde(default)]
+    pub observers: usize,
+}
+
+/// The load of a run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LoadPlan {
     /// The workload's name.
     pub workload: String,
     /// The read-only operations of a workload that the system file defines.
@@ -75,12 +148,9 @@ pub struct Test {
     /// On an existing cluster, what the names of the run's keys and tables begin with.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) key_prefix: String,
-    /// Whether the command line has confirmed such a cluster. A stored run cannot.
-    #[serde(skip)]
-    pub(crate) allows_external: bool,
     /// Its mix.
     pub mix: Mix,
-    /// Whether no option specified its keys. See [`Self::has_default_load`].
+    /// Whether no option specified its keys. See [`Test::has_default_load`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_default_keys: bool,
     /// How many client threads there are. A retired process `p` goes on as `p + concurrency`.
@@ -91,132 +161,68 @@ pub struct Test {
     pub arrivals: Spacing,
     /// The node and read mode of each thread.
     pub threads: Vec<ThreadPlace>,
-    /// After how long clients move on to another node, whenever they do; none if they stay with theirs.
-    #[serde(default)]
-    pub move_every: Option<Span>,
-    /// The rate of the open loop while a trigger needs many writes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) flood_rate: Option<u32>,
-    /// Whether the nodes that a fault targets receive only reads.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub writes_avoid_faults: bool,
-    /// The delay of every packet between two nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub latency: Option<super::Latency>,
-    /// Set if the cost of its reads is measured.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub read_cost: Option<super::CostScope>,
-    /// How fast its clocks run. Its durations are in the system's time. A stored test has the speed that was used.
-    #[serde(default, skip_serializing_if = "Speed::is_real")]
-    pub speed: Speed,
     /// When clients give up.
     pub op_timeout: Span,
-    /// How long load runs.
+    /// How long the load lasts.
     pub time_limit: Span,
-    /// Whether `time_limit` is a default that follows the failover time. It is then no part of `command`.
+    /// Whether `time_limit` follows from the schedule, so that waits for the cluster extend it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_derived_time_limit: bool,
-    /// The value of `--failover-time`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub failover_time: Option<Span>,
-    /// The value of `--recovery-time`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) recovery_time: Option<Span>,
-    /// The failover time that the run measured, if it was too long for the schedule with which the run began.
+}
+
+/// The faults of a run. A stored plan has their names instead of `K` and `F`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct FaultPlan<K = FaultKind, F: Ord = FaultSpec> {
+    /// The requested types.
+    #[serde(rename = "nemesis")]
+    pub kinds: Vec<K>,
+    /// The requested variants, of the types that were not requested whole.
+    #[serde(
+        rename = "fault_variants",
+        default = "BTreeSet::new",
+        skip_serializing_if = "BTreeSet::is_empty"
+    )]
+    pub variants: BTreeSet<F>,
+    /// The steps.
+    pub schedule: Schedule<F>,
+    /// Whether they are the episodes of the default schedule.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_paced: bool,
+    /// How many faults those episodes have without a time limit; 0 if the run has none.
+    #[serde(default)]
+    pub(crate) first_pass: usize,
+    /// The faults that `--nemesis all` omitted on this host, in sentences.
+    #[serde(rename = "unavailable_faults", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unavailable: Vec<String>,
+    /// The failover time that the run measured, if it was longer than the plan assumed. See [`Test::adapted`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_failover_time: Option<Span>,
-    /// Whether the run ends once a claim is seen broken.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stop_on_violation: bool,
-    /// Whether it stops at a violation without that option. A crash then does not stop it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub stops_when_decided: bool,
-    /// How long each read mode may be checked.
-    pub check_time_limit: Span,
-    /// The kinds of fault.
-    pub nemesis: Vec<FaultKind>,
-    /// The variants that are drawn, of those kinds that not all were asked for of.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub fault_variants: BTreeSet<FaultSpec>,
-    /// How long each fault lasts, where it was said.
-    #[serde(default)]
-    pub fault_time: Option<SpanRange>,
-    /// How long it is quiet between two faults of a kind, where it was said.
-    #[serde(default)]
-    pub fault_gap: Option<SpanRange>,
-    /// How often kinds of fault are drawn, where it was said.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault_weights: Option<FaultWeights>,
-    /// How many faults may be in force at once, where it was said.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault_overlap: Option<u16>,
-    /// When the faults strike.
-    #[serde(default)]
-    pub timing: Timing,
-    /// Whether it has the default schedule, whose faults wait for the cluster.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) is_paced: bool,
-    /// What that schedule was adapted to, in a cluster of several groups.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) traffic: Option<super::groups::Traffic>,
-    /// Why the rest of that schedule was omitted.
+    /// Why the run omitted the rest of its schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) omission: Option<Omission>,
-    /// The faults that `--nemesis all` omitted on this host, in sentences.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) unavailable_faults: Vec<String>,
-    /// The value of `--upgrade-to`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub upgrade_to: Option<String>,
-    /// The file that the faults came from, where they were not drawn.
-    #[serde(default)]
-    pub schedule_file: Option<PathBuf>,
-    /// How the run breaks its own cluster. This determines its faults.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub control: Option<Control>,
-    /// The faults.
-    pub schedule: Schedule,
-    /// Whether it is written down what the nodes said to each other. That changes nothing for them, and so is no part of
-    /// `command`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub sights: bool,
-    /// Whether the summary of a pass has all statistics.
-    #[serde(skip)]
-    pub(crate) is_verbose: bool,
-    /// The run that this is a smaller one of, if it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shrunk_from: Option<PathBuf>,
-    /// The value of `--build`. It is not part of `command`, which may later test another build.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) build_label: Option<String>,
-    /// The store.
-    pub store: PathBuf,
-    /// The host.
-    pub host: HostFacts,
-    /// What is copied to the terminal while a Maelstrom program runs.
-    #[serde(skip)]
-    pub shown_logs: ShownLogs,
-    /// The system and the workload themselves.
-    #[serde(skip)]
-    pub(super) resolved: Resolved,
 }
 
-/// The logs that a run of a Maelstrom program can show.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ShownLogs {
-    /// The standard error of the nodes.
-    pub stderr: bool,
-    /// Each message when it is sent.
-    pub sent: bool,
-    /// Each message when it is received.
-    pub received: bool,
+impl Default for FaultPlan {
+    fn default() -> Self {
+        Self {
+            kinds: Vec::new(),
+            variants: BTreeSet::new(),
+            schedule: Schedule::default(),
+            is_paced: false,
+            first_pass: 0,
+            unavailable: Vec::new(),
+            measured_failover_time: None,
+            omission: None,
+        }
+    }
 }
 
-/// What the names of a test refer to. A new test has both from the start. A stored one resolves them on first use, because its results
-/// must stay readable by a program that does not know them.
+/// What the names of a plan refer to. A stored plan resolves them on first use, because its results must stay readable by a program
+/// that does not know them.
 #[derive(Clone, Default)]
 pub(super) struct Resolved {
-    pub(super) system: OnceLock<&'static dyn System>,
+    pub(super) registry: Registry,
+    pub(super) system: OnceLock<TestedSystem>,
     pub(super) workload: OnceLock<&'static Workload>,
     /// The program of that workload, if it has one and may start it.
     pub(super) program: Option<&'static Program>,
@@ -229,7 +235,7 @@ impl fmt::Debug for Resolved {
     }
 }
 
-/// Tests are compared by their names.
+/// Plans are compared by their names.
 impl PartialEq for Resolved {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -280,69 +286,65 @@ pub struct ThreadPlace {
 }
 
 impl Test {
-    /// Reads the file of a run.
-    ///
-    /// # Errors
-    /// [`Failure::Input`], with line and column, if it is cut off or no test; or if a newer version has kept it.
-    pub fn read(path: &Path) -> Result<Self> {
-        let fail = |place: String, error: &dyn fmt::Display| {
-            Failure::Input(format!("{}{place}: {error}", path.display()))
-        };
-        let fail_at =
-            |error: &serde_json::Error| fail(format!(":{}:{}", error.line(), error.column()), error);
-        let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
-        not_newer(path, &text)?;
-        let mut stored: serde_json::Value = serde_json::from_str(&text).map_err(|error| fail_at(&error))?;
-        migrate::test(&mut stored, |system| {
-            let spec = catalog_spec(system)?.ok().filter(SystemSpec::has_server)?;
-            serde_json::to_value(spec).ok()
-        });
-        Self::deserialize(&stored).map_err(|error| {
-            let command = stored["command"].as_str().unwrap_or_default();
-            // Only an error in the text has a position. The text may also have errors that the migration repaired.
-            let in_text = serde_json::from_str::<Self>(&text).err();
-            let is_same = |it: &serde_json::Error| it.to_string().starts_with(&error.to_string());
-            let failure = match in_text.filter(is_same) {
-                Some(error) => fail_at(&error),
-                None => fail(String::new(), &error),
-            };
-            with_program_hint(failure, command)
-        })
+    pub(super) fn of(parts: Parts) -> Self {
+        Self(Arc::new(parts))
     }
 
-    /// The file that describes its system, if there is one.
+    /// Its parts, while it is being planned or derived from another.
+    pub(super) fn draft(&mut self) -> &mut Parts {
+        Arc::make_mut(&mut self.0)
+    }
+
+    #[cfg(test)]
+    pub(crate) fn edit(&mut self) -> &mut Parts {
+        self.draft()
+    }
+
+    /// The registry that resolves its names.
     #[must_use]
-    pub fn spec(&self) -> Option<&SystemSpec> {
-        self.spec.as_deref()
+    pub fn registry(&self) -> &Registry {
+        &self.resolved.registry
+    }
+
+    /// Whether the run ends at the first violation or crash.
+    #[must_use]
+    pub fn stops_on_violation(&self) -> bool {
+        self.options.stop_on_violation == Some(true)
+    }
+
+    /// The description of its system.
+    #[must_use]
+    pub fn spec(&self) -> &SystemSpec {
+        &self.spec
     }
 
     /// The system under test. A system file counts as it was when the run was configured.
     ///
     /// # Errors
     /// [`Failure::Usage`] if this program does not know the system.
-    pub fn system(&self) -> Result<&'static dyn System> {
+    pub fn system(&self) -> Result<&TestedSystem> {
         if let Some(system) = self.resolved.system.get() {
-            return Ok(*system);
+            return Ok(system);
         }
-        let system = match self.spec() {
-            Some(spec) => catalog::of_spec(spec),
-            None => catalog::system(&self.system),
+        let system = match self.spec.has_file() {
+            true => self.registry().of_spec(&self.spec),
+            false => self.registry().system(&self.system),
         };
         let system = system.map_err(|failure| with_program_hint(failure, &self.command))?;
-        Ok(*self.resolved.system.get_or_init(|| system))
+        Ok(self.resolved.system.get_or_init(|| system))
     }
 
     /// Whether every write has its own version, on which all nodes agree. A system file must declare that.
     #[must_use]
     pub fn has_exact_versions(&self) -> bool {
-        self.spec().is_none_or(|spec| spec.exact_versions)
+        self.spec().exact_versions
     }
 
     /// The value of `--observers`. [`observers`](Self::observers) also counts the nodes of a file's groups.
     #[must_use]
     pub fn requested_observers(&self) -> usize {
-        let in_groups = self.spec().map_or(0, |file| file.group_nodes(true));
-        self.observers.saturating_sub(in_groups.into())
+        let in_groups = self.spec().group_nodes(true);
+        self.cluster.observers.saturating_sub(in_groups.into())
     }
 
     /// The workload.
@@ -354,26 +356,19 @@ impl Test {
             return Ok(workload);
         }
         let workload = match self.has_own_workload() {
-            true => user_workload::declared(&self.workload, &self.workload_reads),
-            false => catalog::workload(&self.workload)
+            true => user_workload::declared(&self.load.workload, &self.load.workload_reads),
+            false => self
+                .registry()
+                .workload(&self.load.workload)
                 .map_err(|failure| with_program_hint(failure, &self.command))?,
         };
         Ok(self.resolved.workload.get_or_init(|| workload))
     }
 
-    /// The file's text, which has references in the place of secrets.
-    ///
-    /// # Panics
-    /// Never: all fields can be written as JSON.
-    #[must_use]
-    pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(&self.masked()).expect("a test is plain data") + "\n"
-    }
-
     /// The system's program, where it is not the installed one.
     #[must_use]
     pub fn program(&self) -> Option<&Path> {
-        self.options.get(PROGRAM).map(Path::new)
+        self.settings.get(PROGRAM).map(Path::new)
     }
 
     /// How the system counts the versions that it reports, where that is said.
@@ -391,9 +386,9 @@ impl Test {
 
     /// How many ops there are of each kind: those without any are not missed.
     pub fn weights(&self) -> Weights {
-        let weights = self.ops().map_or(self.mix.weights, Ops::weights);
+        let weights = self.ops().map_or(self.load.mix.weights, Ops::weights);
         Weights {
-            write: weights.write.max((!self.workload_reads.is_empty()).into()),
+            write: weights.write.max((!self.load.workload_reads.is_empty()).into()),
             ..weights
         }
     }
@@ -407,19 +402,22 @@ impl Test {
     /// The names of all nodes: those of the cluster, and those that faults let join it.
     #[must_use]
     pub fn all_nodes(&self) -> Vec<String> {
-        node_names(self.nodes.len() + self.schedule.spares(), self.first_node())
+        node_names(
+            self.cluster.nodes.len() + self.faults.schedule.spares(),
+            self.first_node(),
+        )
     }
 
     /// The number in the name of the first node.
     #[must_use]
     pub fn first_node(&self) -> u16 {
-        self.spec().map_or(1, SystemSpec::first_node)
+        self.spec().first_node()
     }
 
     /// How its system is run, if that is a Maelstrom program.
     #[must_use]
     pub fn maelstrom(&self) -> Option<Maelstrom> {
-        self.spec()?.as_maelstrom()
+        self.spec().as_maelstrom()
     }
 
     /// The least ok operations of each kind in each phase. Maelstrom requires one, and its runs may have only a few dozen in all.
@@ -428,34 +426,21 @@ impl Test {
         if self.is_driverless() {
             return 0;
         }
-        let rate = self.rate.filter(|_| self.maelstrom().is_some());
-        let hundreds = rate.map(|rate| (rate * self.time_limit.0.as_secs_f64() / 100.0) as u64);
+        let rate = self.load.rate.filter(|_| self.maelstrom().is_some());
+        let hundreds = rate.map(|rate| (rate * self.load.time_limit.0.as_secs_f64() / 100.0) as u64);
         hundreds.map_or(OK_OPS_MIN, |hundreds| hundreds.clamp(1, OK_OPS_MIN))
-    }
-
-    /// Whether it has the default schedule, whose faults wait for the cluster.
-    #[must_use]
-    pub fn is_paced(&self) -> bool {
-        self.is_paced
-    }
-
-    /// Removes the faults after this one, and the load that would follow them by more than `tail`.
-    pub(crate) fn end_after_fault(&mut self, id: u32, tail: std::time::Duration) {
-        self.schedule.events.retain(|fault| fault.id <= id);
-        let end = Span::millis(self.schedule.end_ms() + Span(tail).as_millis());
-        self.time_limit = self.time_limit.min(end);
     }
 
     /// Whether its registers get the [default load](default_load()), instead of the keys of its mix.
     #[must_use]
     pub fn has_default_load(&self) -> bool {
-        self.has_default_keys && self.has_unchanged_keys()
+        self.load.has_default_keys && self.has_unchanged_keys()
     }
 
     /// Whether it uses registers, and its mix has their default number, lifetime and distribution of keys.
     pub(super) fn has_unchanged_keys(&self) -> bool {
         let keys = |mix: &Mix| (mix.keys, mix.ops_per_key, mix.key_distribution);
-        self.workload().is_ok_and(|it| it.ops.is_none()) && keys(&self.mix) == keys(&Mix::default())
+        self.workload().is_ok_and(|it| it.ops.is_none()) && keys(&self.load.mix) == keys(&Mix::default())
     }
 
     /// The generator of its operations.
@@ -467,13 +452,15 @@ impl Test {
             return Ok(program.generator(self.seed));
         }
         if self.has_default_load() {
-            return Ok(default_load(self.mix.weights, self.seed));
+            return Ok(default_load(self.load.mix.weights, self.seed));
         }
         let workload = self.workload()?;
         Ok(match self.maelstrom() {
-            Some(table) => ops::maelstrom::generator(workload, &self.mix, self.seed, table.max_txn_length),
+            Some(table) => {
+                ops::maelstrom::generator(workload, &self.load.mix, self.seed, table.max_txn_length)
+            }
             None => {
-                let mut generator = workload.generator(&self.mix, self.seed);
+                let mut generator = workload.generator(&self.load.mix, self.seed);
                 if self.read_modes.iter().all(|mode| mode.claim == ops::EVENTUAL) {
                     generator.expect_eventual();
                 }
@@ -492,13 +479,13 @@ impl Test {
     /// Whether its workload is a built-in one.
     pub(crate) fn has_built_in_workload(&self) -> bool {
         let mut built_in = WORKLOADS.iter().chain(OPT_IN_WORKLOADS);
-        self.resolved.program.is_none() && built_in.any(|workload| workload.is_named(&self.workload))
+        self.resolved.program.is_none() && built_in.any(|workload| workload.is_named(&self.load.workload))
     }
 
     /// The request that each connection begins with. The host of a Maelstrom program sends it instead, once.
     #[must_use]
     pub fn greeting(&self) -> Option<serde_json::Map<String, serde_json::Value>> {
-        (self.ops().filter(|_| self.maelstrom().is_none())?.greeting)(&self.nodes)
+        (self.ops().filter(|_| self.maelstrom().is_none())?.greeting)(&self.cluster.nodes)
     }
 
     /// The header of its history.
@@ -510,16 +497,6 @@ impl Test {
             read_modes: self.read_mode_names(),
         }
     }
-
-    /// Leaves its faults to their schedule alone, which comes from a file: nothing is drawn by what else was said.
-    pub fn forget_how_faults_were_drawn(&mut self) {
-        (self.fault_time, self.fault_gap, self.timing) = (None, None, Timing::default());
-        (self.fault_weights, self.fault_overlap) = (None, None);
-        self.fault_variants.clear();
-        self.failover_time = self.measured_failover_time.take().or(self.failover_time);
-        (self.has_derived_time_limit, self.is_paced) = (false, false);
-        self.stops_when_decided = false;
-    }
 }
 
 /// The names of so many nodes, if they begin at `first`.
@@ -530,61 +507,11 @@ pub fn node_names(count: usize, first: u16) -> Vec<String> {
 }
 
 /// Names the program that recorded a run with this `command`, if it is another one. That program may know more names.
-fn with_program_hint(failure: Failure, command: &str) -> Failure {
+pub(super) fn with_program_hint(failure: Failure, command: &str) -> Failure {
     match command.split_once(" run ") {
-        Some((program, _)) if program != registry().program() => Failure::Input(format!(
+        Some((program, _)) if program != rerun::program_name() => Failure::Input(format!(
             "{failure}\n  this run was recorded by `{program}`; open it with that program"
         )),
         _ => failure,
-    }
-}
-
-/// Refuses what a newer version has kept: its fields may mean something else.
-fn not_newer(path: &Path, text: &str) -> Result<()> {
-    #[derive(Deserialize)]
-    struct Version {
-        splitbrain: String,
-    }
-    let Ok(Version { splitbrain: theirs }) = serde_json::from_str(text) else {
-        // What is wrong with it is told by who reads the whole of it.
-        return Ok(());
-    };
-    let ours = env!("CARGO_PKG_VERSION");
-    if numbers(&theirs) <= numbers(ours) {
-        return Ok(());
-    }
-    Err(Failure::Input(format!(
-        "{} was written by Splitbrain {theirs}, but this is {ours}; use that version or a newer one",
-        path.parent().unwrap_or(path).display()
-    )))
-}
-
-/// The numbers of a version, `1.20.3`, to be compared.
-fn numbers(version: &str) -> Vec<u64> {
-    let numbers = version.split(|c: char| !c.is_ascii_digit());
-    numbers.filter_map(|number| number.parse().ok()).take(3).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn versions_are_compared_by_their_numbers() {
-        assert!(numbers("0.10.0") > numbers("0.9.9"));
-        assert!(numbers("0.1.0") == numbers("0.1.0-rc") && numbers("1.0.0") > numbers("0.99.0"));
-    }
-
-    /// By whatever command it is read: what is kept of a newer version may mean something else.
-    #[test]
-    fn what_a_newer_version_has_kept_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("test.json");
-        let refused = |text: &str| {
-            fs::write(&path, text).unwrap();
-            Test::read(&path).unwrap_err().to_string()
-        };
-        assert!(refused("{\"splitbrain\": \"9.0.0\"}").contains("was written by Splitbrain 9.0.0"));
-        assert!(refused("{\"splitbrain\": \"0.0.1\"}").contains("missing field"));
     }
 }

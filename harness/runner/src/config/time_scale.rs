@@ -1,7 +1,7 @@
 //! The time scale of a system: how long it takes to fail over, and the fault durations and timeouts that follow from that.
 //!
 //! Schedules with fixed times are generated for `BASE_FAILOVER` and stretched for slower systems. The failover time is stated by `--failover-time`
-//! or the system file, or else measured during the first fault that removes the leader (`faults/holding.rs`).
+//! or the system file, or else measured during the first fault that removes the leader.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use splitbrain_systems::System;
 use super::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::units::Span;
+use splitbrain_systems::TestedSystem;
 
 /// The failover time for which the default fault durations and gaps are chosen.
 const BASE_FAILOVER: Duration = Duration::from_millis(800);
@@ -25,6 +26,9 @@ pub(crate) const LONG_FAULT: Duration = Duration::from_secs(12);
 const TIMEOUT_MIN: Duration = Duration::from_secs(10);
 /// The start-up timeout of a system of unknown speed.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The least time for which a fault is held for a failover, however short the run.
+const FAILOVER_WAIT_MIN: Duration = Duration::from_secs(3);
 
 /// Whether another node takes over when the leader fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,15 +68,14 @@ impl TimeScale {
                 Ok(span) if span.0.is_zero() => Err("it must be more than 0".to_owned()),
                 parsed => parsed.map(|span| span.0),
             });
-            parsed.transpose().map_err(|problem| match own {
-                Some(own) => super::catalog::invalid(own, &[key], &format!("invalid `{key}`: {problem}")),
-                None => Failure::Usage(problem),
+            parsed.transpose().map_err(|problem| {
+                super::catalog::invalid(own, &[key], &format!("invalid `{key}`: {problem}"))
             })
         };
-        let in_file = time("failover-time", own.and_then(|own| own.failover_time.as_ref()))?;
-        let stated = test.failover_time.map(|span| span.0).or(in_file);
-        let failover = match own.filter(|file| !file.majority).map(|own| own.failover) {
-            _ if !system.properties().has_leader || test.nodes.len() < 2 => Failover::Never,
+        let in_file = time("failover-time", own.failover_time.as_ref())?;
+        let stated = test.options.failover_time.map(|span| span.0).or(in_file);
+        let failover = match (!own.majority).then_some(own.failover) {
+            _ if !system.properties().has_leader || test.cluster.nodes.len() < 2 => Failover::Never,
             Some(Some(false)) => Failover::Never,
             // A user's system may promote a standby without a majority.
             Some(Some(true)) => Failover::Expected,
@@ -81,13 +84,13 @@ impl TimeScale {
             None if others_are_a_quorum(system, test) => Failover::Expected,
             None => Failover::Never,
         };
-        let recovery_time = time("recovery-time", own.and_then(|own| own.recovery_time.as_ref()))?;
+        let recovery_time = time("recovery-time", own.recovery_time.as_ref())?;
         Ok(Self {
             failover,
-            failover_time: test.measured_failover_time.map(|span| span.0).or(stated),
-            is_base: system.is_bundled() && test.options.is_empty() && stated.is_none(),
-            start_timeout: time("start-timeout", own.and_then(|own| own.start_timeout.as_ref()))?,
-            recovery_time: test.recovery_time.map(|span| span.0).or(recovery_time),
+            failover_time: test.faults.measured_failover_time.map(|span| span.0).or(stated),
+            is_base: system.is_bundled() && test.settings.is_empty() && stated.is_none(),
+            start_timeout: time("start-timeout", own.start_timeout.as_ref())?,
+            recovery_time: test.options.recovery_time.map(|span| span.0).or(recovery_time),
         })
     }
 
@@ -125,6 +128,12 @@ impl TimeScale {
         }
     }
 
+    /// The same in milliseconds, in a run with this time limit. Half of that is left to the other faults.
+    pub(crate) fn failover_wait_ms(&self, time_limit: Option<Span>) -> u64 {
+        let most = time_limit.filter(|_| self.adapts()).map(half_of);
+        Span(self.failover_wait().min(most.unwrap_or(Duration::MAX))).as_millis()
+    }
+
     /// How long each step of the start-up may take.
     #[must_use]
     pub fn start_timeout(&self) -> Duration {
@@ -142,6 +151,11 @@ impl TimeScale {
         let timeout = (6 * self.failover_time.unwrap_or_default()).max(4 * start_up);
         TIMEOUT_MIN.max(Duration::from_secs(timeout.as_secs()))
     }
+}
+
+/// The longest wait for a failover under a time limit.
+pub(crate) fn half_of(time_limit: Span) -> Duration {
+    FAILOVER_WAIT_MIN.max(time_limit.0 / 2)
 }
 
 /// The factor by which a schedule is stretched for this failover time.
@@ -168,13 +182,13 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
     }
 }
 
-fn others_are_a_quorum(system: &dyn System, test: &Test) -> bool {
+fn others_are_a_quorum(system: &TestedSystem, test: &Test) -> bool {
     let voters = test.layout().voters;
     let spans_objects = test.ops().is_some_and(|ops| ops.model.spans_objects());
     let quorum = (system.properties().write_quorum)(
         u16::try_from(voters).unwrap_or(u16::MAX),
         spans_objects,
-        &test.options,
+        &test.settings,
     );
     quorum.unwrap_or(voters / 2 + 1) < voters
 }
@@ -184,10 +198,11 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
 
     fn scale(options: &str) -> TimeScale {
         let options = TestOptions::from_command(&format!("splitbrain run {options}")).unwrap();
-        TimeScale::of(&configure(options).unwrap()).unwrap()
+        TimeScale::of(&configure(options, &Registry::default()).unwrap()).unwrap()
     }
 
     #[test]

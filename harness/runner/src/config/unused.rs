@@ -8,9 +8,9 @@ use super::options::TestOptions;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
-pub(super) fn notes(options: &TestOptions, workload: &Workload, spec: Option<&SystemSpec>) -> Vec<String> {
-    let is_maelstrom = spec.and_then(SystemSpec::as_maelstrom).is_some();
-    let is_own = spec.is_some_and(SystemSpec::has_workload);
+pub(super) fn notes(options: &TestOptions, workload: &Workload, spec: &SystemSpec) -> Vec<String> {
+    let is_maelstrom = spec.as_maelstrom().is_some();
+    let is_own = spec.has_workload();
     let name = workload.name;
     let ops = workload.ops;
     let has_keys = ops.is_none_or(|ops| ops.model.has_keys());
@@ -86,11 +86,14 @@ pub fn hidden(mutant: &MutantInfo, workload: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::config::catalog;
+    use crate::config::registry::Registry;
 
     fn notes_on(line: &str) -> Vec<String> {
         let options = TestOptions::from_command(&format!("splitbrain run {line}")).unwrap();
-        let workload = catalog::workload(options.workload.as_deref().unwrap_or("register")).unwrap();
-        notes(&options, workload, None)
+        let workload = Registry::default()
+            .workload(options.workload.as_deref().unwrap_or("register"))
+            .unwrap();
+        notes(&options, workload, &SystemSpec::of_code("raft"))
     }
 
     #[test]
@@ -136,8 +139,9 @@ mod tests {
 
     #[test]
     fn a_planted_bug_that_another_workload_shows_is_told() {
-        let raft = catalog::system("raft").unwrap();
-        let hidden = |name: &str, workload| hidden(catalog::mutant(raft, name).unwrap(), workload);
+        let raft = Registry::default().system("raft").unwrap();
+        let hidden =
+            |name: &str, workload| hidden(Registry::default().mutant(&raft, name).unwrap(), workload);
         assert!(
             hidden("set-by-hash", "register")
                 .unwrap()

@@ -9,6 +9,7 @@ use super::catalog;
 use super::resolve::system_options;
 use super::test_file::{Resolved, Test};
 use crate::failure::{Result, contradiction};
+use splitbrain_systems::TestedSystem;
 
 /// The test as it is on upgraded nodes, if it has an upgrade. `--upgrade-to` is a version, a system or an option.
 ///
@@ -16,7 +17,7 @@ use crate::failure::{Result, contradiction};
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if that is unknown, or cannot replace the system in a running cluster.
 pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     let Some(target) = &test.upgrade_to else {
-        return match test.nemesis.contains(&FaultKind::Upgrade) {
+        return match test.faults.kinds.contains(&FaultKind::Upgrade) {
             true => Err(contradiction(
                 "the fault upgrade needs a second version; add --upgrade-to",
             )),
@@ -34,35 +35,41 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
         .is_some_and(|(name, _)| !name.contains('/'))
     {
         upgraded
-            .options
+            .draft()
+            .settings
             .extend(system_options(old, std::slice::from_ref(target))?);
         upgraded.find_secrets();
-        return if upgraded.options == test.options {
+        return if upgraded.settings == test.settings {
             Err(unchanged())
         } else {
             Ok(Some(upgraded))
         };
     }
     let new = match target.starts_with(|c: char| c.is_ascii_digit()) && !catalog::names_a_file(target) {
-        true => catalog::system(&format!(
+        true => test.registry().system(&format!(
             "{}@{target}",
             old.name().split('@').next().unwrap_or_default()
         ))?,
-        false => catalog::system(target)?,
+        false => test.registry().system(target)?,
     };
     if (old.name(), old.spec()) == (new.name(), new.spec()) {
         return Err(unchanged());
     }
-    if layout(old) != layout(new) {
+    if layout(old) != layout(&new) {
         return Err(contradiction(format!(
             "{} cannot replace {} in a running cluster; give --upgrade-to another version of the same system, with the same driver and groups",
             new.name(),
             old.name()
         )));
     }
-    new.name().clone_into(&mut upgraded.system);
-    upgraded.resolved = Resolved::default();
-    upgraded.spec = new.spec().cloned().map(Box::new);
+    let parts = upgraded.draft();
+    new.name().clone_into(&mut parts.system);
+    parts.spec = new.spec().clone();
+    parts.resolved = Resolved {
+        registry: test.registry().clone(),
+        system: new.into(),
+        ..Resolved::default()
+    };
     upgraded.find_secrets();
     Ok(Some(upgraded))
 }
@@ -103,10 +110,10 @@ pub(crate) fn check_differs(old: &[NodePlan], new: &[NodePlan]) -> Result<()> {
 }
 
 /// What both versions must have in common.
-fn layout(system: &dyn System) -> impl PartialEq {
+fn layout(system: &TestedSystem) -> impl PartialEq {
     let properties = system.properties();
     match system.spec() {
-        Some(file) => (
+        file if file.has_file() => (
             properties.driver.name(),
             Some((
                 file.protocol,
@@ -115,7 +122,7 @@ fn layout(system: &dyn System) -> impl PartialEq {
                 file.groups.clone(),
             )),
         ),
-        None => (system.name().split('@').next().unwrap_or_default(), None),
+        _ => (system.name().split('@').next().unwrap_or_default(), None),
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use crate::cluster::command::Logged;
 use crate::cluster::nodes::{Cluster, node_of};
 use crate::cluster::view::View;
+use splitbrain_systems::TestedSystem;
 
 /// The time limit of an action, and again of reverting it.
 pub(crate) const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,7 +25,7 @@ const LOG: &str = "actions.log";
 
 /// Performs the actions of a run on its runtime.
 pub(crate) struct Administrator {
-    pub(crate) system: &'static dyn System,
+    pub(crate) system: TestedSystem,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) view: Arc<View>,
     pub(crate) runtime: Handle,
@@ -37,7 +38,7 @@ impl Administrator {
 
     /// The commands of an action; none if the driver performs it.
     fn tasks(&self, name: &str, node: Node) -> Result<Vec<Task>, String> {
-        let Some((file, hosts)) = self.system.spec().zip(self.cluster.hosts()) else {
+        let (file, Some(hosts)) = (self.system.spec(), self.cluster.hosts()) else {
             return Ok(Vec::new());
         };
         let nodes = (NodeId(node.0), NodeId(self.leader_or(node).0));
@@ -85,8 +86,7 @@ impl Actions for Administrator {
             .properties()
             .actions
             .iter()
-            .find(|action| action.name == name)
-            .copied();
+            .find(|action| action.name == name);
         let selector = match action.and_then(|action| action.on) {
             None => Selector::Any,
             Some(Role::Leader) => Selector::Leader,
@@ -107,7 +107,7 @@ impl Actions for Administrator {
             Ok(None) => {
                 let endpoint = |node: Node| self.cluster.addrs()[node.index()].endpoint(ACTION_TIMEOUT);
                 let (driver, name, at, leader) = (
-                    self.cluster.driver(),
+                    self.cluster.driver().clone(),
                     name.to_owned(),
                     endpoint(node),
                     endpoint(self.leader_or(node)),

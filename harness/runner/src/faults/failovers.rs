@@ -39,7 +39,7 @@ pub(crate) struct Failovers {
 impl Failovers {
     /// Starts from the node that leads now.
     pub(crate) fn new(test: &Test, view: Arc<View>, load: Arc<Load>) -> Arc<Self> {
-        let nodes = Node::range(u16::try_from(test.nodes.len()).unwrap_or(u16::MAX));
+        let nodes = Node::range(u16::try_from(test.cluster.nodes.len()).unwrap_or(u16::MAX));
         let writers = test.placements().into_iter().filter(|place| !place.reader);
         Arc::new(Self {
             // The spare node is outside the cluster most of the time.

@@ -1,4 +1,4 @@
-//! Postponing the steps of any schedule for the failover of one group, and for the recovery of a node that lost its data.
+//! Holding a fault for the failover of a group without clients.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -21,8 +21,6 @@ pub(super) struct GroupHolds<'a> {
     election: Cell<Option<(u32, u64)>>,
     /// The groups, each by its first node, for which a fault of a type has been held.
     done: RefCell<BTreeSet<(Node, FaultKind)>>,
-    /// Whether a node has lost its data, and has not been seen to recover.
-    is_rebuilding: Cell<bool>,
 }
 
 impl<'a> GroupHolds<'a> {
@@ -32,7 +30,6 @@ impl<'a> GroupHolds<'a> {
             failovers,
             election: Cell::default(),
             done: RefCell::default(),
-            is_rebuilding: Cell::default(),
         }
     }
 
@@ -60,40 +57,18 @@ impl<'a> GroupHolds<'a> {
     }
 
     /// In a schedule with fixed times, the first fault of each type at the leader of a group waits for a successor.
-    pub(super) fn decide_failover(&self, held: Held<'_>, now_ns: u64, wait: Duration) -> Option<Hold> {
-        let group = self.view.group_of(*held.nodes.first()?)?;
+    pub(super) fn awaits_first(&self, held: Held<'_>, now_ns: u64, limit: Duration) -> bool {
+        let Some(group) = held.nodes.first().and_then(|node| self.view.group_of(*node)) else {
+            return false;
+        };
         let key = (group.nodes[0], held.event.variant.kind());
         if self.done.borrow().contains(&key) {
-            return None;
+            return false;
         }
-        if self.awaits_successor(held, now_ns, wait)? {
-            return Some(Hold::Keep);
-        }
-        self.done.borrow_mut().insert(key);
-        None
-    }
-
-    /// After a wipe, the next episode waits until every node has a role and the clients are served. Until then, the data has
-    /// fewer copies than the system needs to survive another fault. The schedule ends if that exceeds `limit`.
-    pub(super) fn decide_wipe(
-        &self,
-        step: Step<'_>,
-        is_served: impl Fn() -> bool,
-        limit: impl Fn() -> Duration,
-    ) -> Option<Hold> {
-        if step.is_start && step.active.is_empty() && self.is_rebuilding.get() {
-            if !(step.is_healed && self.view.are_groups_settled(0) && is_served()) {
-                return Some(if step.waited < limit() {
-                    Hold::Keep
-                } else {
-                    Hold::Abandon
-                });
-            }
-            self.is_rebuilding.set(false);
-        }
-        if !step.is_start && step.fault.variant.erases_data() {
-            self.is_rebuilding.set(true);
-        }
-        None
+        let waits = self.awaits_successor(held, now_ns, limit);
+        self.done
+            .borrow_mut()
+            .extend((waits == Some(false)).then_some(key));
+        waits == Some(true)
     }
 }

@@ -15,14 +15,13 @@ use splitbrain_nemesis::schedule::Schedule;
 use super::actions::Administrator;
 use super::control::Applying;
 use super::failovers::Failovers;
-use super::holding::Holder;
 use super::interruptions::interruption;
 use super::observed::Observed;
 use super::pacing::Pacer;
 use super::quiet::Quiet;
-use super::traffic::TrafficWait;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
+use crate::config::derived::Adaptation;
 use crate::config::generate;
 use crate::config::groups::Traffic;
 use crate::config::test_file::Test;
@@ -31,6 +30,9 @@ use crate::failure::host;
 use crate::history::Clock;
 use crate::load::Load;
 use crate::recording::{self, Journal};
+
+/// How the schedule ended.
+pub(crate) type Outcome = Result<Conducted, ConductError>;
 
 /// What the nemesis acts on, and what it watches.
 pub(crate) struct Context {
@@ -48,15 +50,6 @@ pub(crate) struct Context {
     pub(crate) origin_ns: u64,
     /// How long the cluster took to start.
     pub(crate) start_up: Duration,
-}
-
-/// What the nemesis did.
-pub(crate) struct Outcome {
-    /// How the last schedule ended.
-    pub(crate) conducted: Result<Conducted, ConductError>,
-    /// The test as it was adapted to the system, and notes about that.
-    pub(crate) test: Test,
-    pub(crate) notes: Vec<String>,
 }
 
 const LOAD_POLL: Duration = Duration::from_millis(20);
@@ -81,12 +74,12 @@ impl Context {
         late()
     }
 
-    /// The test, with a default schedule that covers the groups that still run, and the pairs of them that have communicated.
-    fn with_traffic(&self) -> crate::failure::Result<Test> {
-        let (network, mut test) = (self.cluster.network(), self.test.clone());
+    /// The default episodes for the groups that still run, and for the pairs of them that have communicated.
+    fn replan(&self) -> crate::failure::Result<Option<Adaptation>> {
+        let (network, test) = (self.cluster.network(), &self.test);
         let groups = network.groups();
-        if !test.is_paced || groups.len() < 2 {
-            return Ok(test);
+        if !test.faults.is_paced || groups.len() < 2 {
+            return Ok(None);
         }
         let name = |index: usize| groups[index].name.clone();
         let has_completed = |index: &usize| {
@@ -95,21 +88,58 @@ impl Context {
                 .iter()
                 .any(|it| self.cluster.processes().has_completed(*it))
         };
-        test.traffic = Some(Traffic {
+        let traffic = Traffic {
             links: (test.counts_packets().then(|| network.linked_groups()).transpose())
                 .map_err(|error| host("counting packets", &error))?,
             completed: (1..groups.len()).filter(has_completed).map(name).collect(),
-        });
-        let generated = generate(
-            &test,
-            &self.scale,
-            (!test.has_derived_time_limit).then_some(test.time_limit),
-        )?;
-        (test.schedule, test.time_limit) = (generated.schedule, generated.time_limit);
-        Ok(test)
+        };
+        let generated = generate(test, &self.scale, Some(&traffic))?;
+        Ok(Some(Adaptation::Replanned {
+            schedule: generated.schedule.into(),
+            time_limit: generated.time_limit,
+        }))
     }
 
-    /// Conducts the schedule, and those that replace it.
+    /// Waits for the load, and returns the plan to execute with the time at which its schedule begins.
+    fn begin(&self, stop: &StopRequest) -> (Test, u64) {
+        self.cluster.processes().note_servers();
+        let postponed = self.wait_for_load(&self.test.faults.schedule, stop);
+        self.cluster.processes().note_servers();
+        self.journal.record(recording::Event::Postponed(postponed));
+        let adapted = self.replan().and_then(|adaptation| {
+            let test = self.test.adapted(adaptation.as_slice())?;
+            self.journal.record_all(adaptation.map(recording::Event::Adapted));
+            Ok(test)
+        });
+        let test = adapted.unwrap_or_else(|failure| {
+            let note = format!("the faults were not adapted to the traffic between the groups: {failure}");
+            self.journal.record(recording::Event::Note(note));
+            self.test.clone()
+        });
+        self.journal.pacing().time_limit = Some(test.load.time_limit.0);
+        (test, self.origin_ns + postponed.as_nanos() as u64)
+    }
+
+    /// Records a step of the conductor, and tells the load of it.
+    fn observe(&self, event: Event, schedule: &Schedule) {
+        let (is_start, healed_ns) = match &event {
+            Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
+            other => (matches!(other, Event::Started { .. }), None),
+        };
+        let interruption = interruption(&event, schedule).filter(|_| self.test.is_application());
+        self.load.generator().expect_interruption(interruption);
+        self.journal.record_step(event, self.cluster.network().events());
+        if is_start {
+            self.load.service.suspend();
+        } else if let Some(healed_ns) = healed_ns.filter(|_| !self.journal.has_active_fault()) {
+            self.load.service.expect(healed_ns);
+            if self.test.faults.is_paced {
+                self.load.generator().await_convergence();
+            }
+        }
+    }
+
+    /// Conducts the schedule, and its rest after each quiet period.
     fn conduct(self, stop: &StopRequest) -> Outcome {
         let (journal, clock) = (&*self.journal, self.clock());
         let primaries = || self.view.all_primaries();
@@ -125,130 +155,58 @@ impl Context {
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
-        if self.test.writes_avoid_faults {
+        if self.test.options.writes_avoid_faults.unwrap_or_default() {
             self.load.avoided.get_or_init(|| Arc::clone(&self.journal));
         }
         events.record_files();
         // The conductor starts only with the first fault, which may stop the node for good.
         arena.observe_disks();
-        self.cluster.processes().note_servers();
-        let postponed = self.wait_for_load(&self.test.schedule, stop);
-        self.cluster.processes().note_servers();
-        let (test, mut notes) = match self.with_traffic() {
-            Ok(test) => (test, Vec::new()),
-            Err(failure) => (
-                self.test.clone(),
-                vec![format!(
-                    "the faults were not adapted to the traffic between the groups: {failure}"
-                )],
-            ),
-        };
-        let mut schedule = test.schedule.clone();
-        journal.record(recording::Event::Postponed(postponed));
-        if test.traffic.is_some() {
-            journal.record_test(&test);
-        }
-        let origin_ns = self.origin_ns + postponed.as_nanos() as u64;
-        let mut holder = Holder::new(test.clone(), self.scale, postponed);
-        let new_pacer = || {
-            Pacer::new(
-                test.clone(),
-                self.administrator.system,
-                self.scale,
-                self.origin_ns,
-                self.start_up,
-            )
-        };
-        let mut pacer = self.test.is_paced.then(new_pacer);
-        let (observed, mut traffic) = (Observed::new(&self), TrafficWait::new(&test, &self.scale));
-        let (mut held_before, is_application) = (Duration::ZERO, self.test.is_application());
-        let mut control = self
-            .test
+        let (test, origin_ns) = self.begin(stop);
+        let mut schedule = test.faults.schedule.clone();
+        let mut control = test
+            .options
             .control
             .map(|control| Applying::new(control, &self.cluster));
+        let (observed, mut pacer) = (
+            Observed::new(&self),
+            Pacer::new(test, self.scale, self.origin_ns, self.start_up),
+        );
+        let (now_ns, mut held_before) = (|| clock.now_ns(), Duration::ZERO);
         loop {
-            held_before += self.quiet.wait(
-                &mut schedule,
-                &|| clock.now_ns().saturating_sub(origin_ns) / 1_000_000,
-                stop,
-                journal,
-            );
+            let now_ms = || clock.now_ns().saturating_sub(origin_ns) / 1_000_000;
+            held_before += self.quiet.wait(&mut schedule, &now_ms, stop, journal);
             let mut hold = |step: Step<'_>| {
-                // After a crash the run cannot pass, and the other nodes may be no quorum.
-                let has_crash = journal.has_crash();
-                let held = step
-                    .healed()
-                    .filter(|held| self.test.removes_client_leader(held.event) && !is_application);
-                let awaits_packet = !has_crash && traffic.postpones(step, clock.now_ns());
-                let for_groups = || observed.decide_groups(step, &schedule).filter(|_| !has_crash);
-                let decision = awaits_packet
-                    .then_some(Hold::Keep)
-                    .or_else(for_groups)
-                    .unwrap_or_else(|| match (&mut pacer, held) {
-                        (Some(pacer), _) => pacer.decide(step, has_crash, &observed),
-                        (None, Some(held)) if !has_crash => {
-                            let now_ns = clock.now_ns();
-                            let succession = self.failovers.succession(held.nodes, held.start_ns);
-                            let age = Duration::from_nanos(now_ns - held.start_ns);
-                            holder.decide(held, succession, age, (now_ns - origin_ns) / 1_000_000)
-                        }
-                        (None, None) if !has_crash => observed.decide_restart(step, &schedule),
-                        (None, _) => Hold::Release,
-                    });
-                let awaited = match (decision, step.active) {
-                    _ if awaits_packet => Some("awaiting a packet".to_owned()),
-                    (Hold::Keep, []) => Some(observed.awaited_service(step.waited)),
-                    (Hold::Keep, _) => Some("awaiting failover".to_owned()),
-                    _ => None,
-                };
+                let (decision, wait) = pacer.decide(step, &observed);
+                journal.record_all(pacer.take_events());
+                let awaited = wait
+                    .filter(|_| decision == Hold::Keep)
+                    .and_then(|wait| observed.awaited(wait, step.waited));
                 let mut state = journal.pacing();
                 (state.held, state.awaited) = (held_before + step.waited, awaited);
-                state.time_limit = Some(holder.test.time_limit.0);
                 if decision != Hold::Keep {
                     held_before = state.held;
                 }
                 decision
             };
-            let now_ns = || clock.now_ns();
             let mut sink = |event| {
                 control.iter_mut().for_each(|control| control.observe(&event));
-                let (is_start, healed_ns) = match &event {
-                    Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
-                    other => (matches!(other, Event::Started { .. }), None),
-                };
-                let interruption = interruption(&event, &schedule).filter(|_| is_application);
-                self.load.generator().expect_interruption(interruption);
-                journal.record_step(event, events);
-                if is_start {
-                    self.load.service.suspend();
-                } else if let Some(healed_ns) = healed_ns.filter(|_| !journal.has_active_fault()) {
-                    self.load.service.expect(healed_ns);
-                    if self.test.is_paced {
-                        self.load.generator().await_convergence();
-                    }
-                }
+                self.observe(event, &schedule);
             };
             let conducted = conduct(&schedule, arena, &now_ns, origin_ns, stop, &mut sink, &mut hold);
             let is_whole = conducted.as_ref().is_ok_and(|it| *it == Conducted::default());
-            let started = journal.facts().faults.len();
-            let remainder = self.quiet.remainder(&schedule, stop, journal);
-            match holder.next(started).or(remainder).filter(|_| is_whole) {
-                Some(rest) => {
-                    journal.record_test(&holder.test);
-                    schedule = rest;
-                }
+            match self
+                .quiet
+                .remainder(&schedule, stop, journal)
+                .filter(|_| is_whole)
+            {
+                Some(rest) => schedule = rest,
                 None => {
+                    journal.record_all(pacer.finish());
                     journal.record_all(
                         control.map(|control| recording::Event::Control(control.finish(is_whole))),
                     );
                     self.load.served.restart(clock.now_ns());
-                    let (test, more) = pacer.map_or((holder.test, holder.notes), Pacer::finish);
-                    notes.extend(more);
-                    return Outcome {
-                        conducted,
-                        test,
-                        notes,
-                    };
+                    return conducted;
                 }
             }
         }
@@ -275,7 +233,7 @@ impl Nemesis {
         let failing = Arc::clone(&failed);
         let thread = thread::Builder::new().name("nemesis".to_owned()).spawn(move || {
             let outcome = context.conduct(&stopped);
-            failing.store(outcome.conducted.is_err(), Ordering::Relaxed);
+            failing.store(outcome.is_err(), Ordering::Relaxed);
             outcome
         })?;
         Ok(Self { stop, thread, failed })

@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Hold, Step};
 use splitbrain_nemesis::node::Node;
-use splitbrain_nemesis::schedule::Schedule;
+use splitbrain_nemesis::schedule::Wait;
 
 use super::failovers::Succession;
 use super::group_holds::GroupHolds;
 use super::nemesis::Context;
 use super::pacing::{self, Observer, REPEAT_TIME, Serving};
 use crate::cluster::recovery::recovery_time;
-use crate::config::sequence::has_own_timing;
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
-use crate::history::restarts;
 use crate::recording::Pending;
 
 /// The cluster of a nemesis, as its clients and status requests show it.
@@ -60,6 +58,18 @@ impl Observer for Observed<'_> {
         self.groups.awaits_successor(held, self.now_ns(), FAILOVER_WAIT)
     }
 
+    fn awaits_first_in_group(&self, held: Held<'_>, limit: Duration) -> bool {
+        self.groups.awaits_first(held, self.now_ns(), limit)
+    }
+
+    fn has_all_roles(&self) -> bool {
+        self.context.view.are_groups_settled(0)
+    }
+
+    fn has_crash(&self) -> bool {
+        self.context.journal.has_crash()
+    }
+
     fn are_groups_settled(&self) -> bool {
         let Context { cluster, view, .. } = self.context;
         let groups = cluster.network().groups();
@@ -86,7 +96,7 @@ impl Observer for Observed<'_> {
             return Serving::Untested;
         }
         // The workload may not repeat a request that failed.
-        let (now_ns, timeout) = (self.now_ns(), test.op_timeout.0);
+        let (now_ns, timeout) = (self.now_ns(), test.load.op_timeout.0);
         let state =
             |it: &Pending| match it.failures > 0 && it.last_failure.is_recent(now_ns, REPEAT_TIME, timeout) {
                 true => Serving::Refused,
@@ -115,8 +125,19 @@ impl<'a> Observed<'a> {
         }
     }
 
-    /// What the progress line says after the faults are healed.
-    pub(super) fn awaited_service(&self, waited: Duration) -> String {
+    /// What the progress line says during a wait.
+    pub(super) fn awaited(&self, wait: Wait, waited: Duration) -> Option<String> {
+        match wait {
+            Wait::Packet => Some("awaiting a packet".to_owned()),
+            Wait::Restored | Wait::Service | Wait::Recovery => Some(self.awaited_service(waited)),
+            Wait::Takeover | Wait::PromisedFailover | Wait::FirstFailover => {
+                Some("awaiting failover".to_owned())
+            }
+            Wait::Stretch => None,
+        }
+    }
+
+    fn awaited_service(&self, waited: Duration) -> String {
         let Context {
             load,
             cluster,
@@ -134,43 +155,5 @@ impl<'a> Observed<'a> {
             .map_or_else(String::new, |key| format!(" of key {key}"));
         let node = Node(failing.node as u16 + 1).name(test.first_node());
         format!("awaiting {}{key} at {node}", failing.operation)
-    }
-
-    /// The longest wait for service. Its loss is recorded by then, and remains a finding after a restart.
-    fn service_wait(&self) -> Duration {
-        let context = self.context;
-        recovery_time(context.administrator.system, &context.scale, context.start_up) + REPEAT_TIME
-    }
-
-    /// See [`GroupHolds`]. The pacer of the default schedule awaits the failovers of groups itself.
-    pub(super) fn decide_groups(&self, step: Step<'_>, schedule: &Schedule) -> Option<Hold> {
-        let test = &self.context.test;
-        let is_served = || match pacing::serving(step.waited, self) {
-            Serving::Untested => step.waited >= test.op_timeout.0 + REPEAT_TIME,
-            serving => serving == Serving::All,
-        };
-        self.groups
-            .decide_wipe(step, is_served, || self.service_wait())
-            .or_else(|| {
-                let wait = Duration::from_millis(schedule.failover_wait_ms.filter(|_| !test.is_paced)?);
-                self.groups.decide_failover(step.healed()?, self.now_ns(), wait)
-            })
-    }
-
-    /// In a generated schedule with fixed times, a node of a user's system gets the recovery time before a fault restarts it.
-    /// If it does not recover, the remaining faults are omitted, as in the default schedule.
-    pub(super) fn decide_restart(&self, step: Step<'_>, schedule: &Schedule) -> Hold {
-        let episode = step.fault.start_ms..=step.fault.stop_ms;
-        let mut faults = schedule.events.iter().filter(|it| episode.contains(&it.start_ms));
-        let applies = step.is_start
-            && step.is_healed
-            && faults.any(|it| restarts(it.variant.kind()))
-            && !self.context.scale.is_base
-            && !has_own_timing(&self.context.test);
-        match applies && pacing::serving(step.waited, self) == Serving::Refused {
-            true if step.waited < self.service_wait() => Hold::Keep,
-            true => Hold::Abandon,
-            false => Hold::Release,
-        }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn resolved(name: &str) -> Result<Option<String>> {
         return Ok(Some(known.clone()));
     }
     let version = install.map_or_else(
-        || newest(releases, carried_now),
+        || newest(&releases, carried_now),
         |install| newest_package(&install),
     );
     let version = version.ok_or_else(|| Failure::Host {
@@ -79,21 +79,21 @@ fn newest_in_conda(package: &str) -> Option<String> {
 }
 
 /// The newest of the known versions that can be fetched, and of what the package of the newest one brings by now, which `carried` tells.
-fn newest(
-    releases: &'static [Release],
-    carried: impl Fn(&'static Release) -> Option<String>,
-) -> Option<String> {
+fn newest(releases: &[Release], carried: impl Fn(&Release) -> Option<String>) -> Option<String> {
     let last = newest_carried(releases);
-    let now = last.and_then(&carried);
+    let now = last.as_ref().and_then(&carried);
     let is_there = |release: &&Release| match release.source {
         Source::Installed { .. } => false,
         Source::Python { .. } => is_in_path("python3"),
         // A distribution has one version at a time.
-        Source::Debian { .. } => now.as_deref() == Some(release.version),
+        Source::Debian { .. } => now.as_deref() == Some(&release.version),
         Source::Conda(_) | Source::CondaWhole { .. } => conda::client().is_some(),
     };
-    let known = releases.iter().filter(is_there).map(|release| release.version);
-    let is_later = |version: &&str| last.is_some_and(|last| last.later(version).is_some());
+    let known = releases
+        .iter()
+        .filter(is_there)
+        .map(|release| release.version.as_str());
+    let is_later = |version: &&str| last.as_ref().is_some_and(|last| last.later(version).is_some());
     known
         .chain(now.as_deref().filter(is_later))
         .max_by_key(|version| version_numbers(version))
@@ -101,18 +101,18 @@ fn newest(
 }
 
 /// The version that the package of a release has now, where somebody tells.
-fn carried_now(release: &'static Release) -> Option<String> {
-    match release.source {
+fn carried_now(release: &Release) -> Option<String> {
+    match &release.source {
         Source::Python { package, .. } => {
-            let version = newest_in_pypi(package)?;
+            let version = newest_in_pypi(&package)?;
             // Without the opt-in, the newest version is the newest pinned one.
-            pypi::is_allowed(package, &version).then_some(version)
+            pypi::is_allowed(&package, &version).then_some(version)
         }
         Source::Debian { package, .. } => {
             let mut apt = Command::new("apt-cache");
-            told_by_apt(&said(apt.args(["policy", package]).env("LC_ALL", "C"))?)
+            told_by_apt(&said(apt.args(["policy", &package]).env("LC_ALL", "C"))?)
         }
-        Source::Conda(package) | Source::CondaWhole { package, .. } => newest_in_conda(package),
+        Source::Conda(package) | Source::CondaWhole { package, .. } => newest_in_conda(&package),
         Source::Installed { .. } => None,
     }
 }
@@ -165,16 +165,21 @@ fn told_by_conda(text: &str, package: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    const OF_DEBIAN: Source = Source::Debian {
-        package: "it",
-        within: "usr/bin/it",
-    };
-    const OF_PYTHON: Source = Source::Python {
-        package: "it",
-        version: "0.1",
-        within: "it",
-        needed: &[],
-    };
+    fn of_debian() -> Source {
+        Source::Debian {
+            package: "it".into(),
+            within: "usr/bin/it".into(),
+        }
+    }
+
+    fn of_python() -> Source {
+        Source::Python {
+            package: "it".into(),
+            version: "0.1".into(),
+            within: "it".into(),
+            needed: Vec::new(),
+        }
+    }
 
     #[test]
     fn the_servers_of_the_catalog_have_releases() {
@@ -187,25 +192,27 @@ mod tests {
 
     #[test]
     fn the_newest_is_known_or_has_come_out_since() {
-        const RELEASES: &[Release] = &[
+        let releases = &[
             Release {
-                version: "3.5.9",
-                source: OF_PYTHON,
+                version: "3.5.9".to_string(),
+                source: of_python(),
             },
             Release {
-                version: "3.4.1",
-                source: OF_DEBIAN,
+                version: "3.4.1".to_string(),
+                source: of_debian(),
             },
             Release {
-                version: "3.5.10",
-                source: OF_DEBIAN,
+                version: "3.5.10".to_string(),
+                source: of_debian(),
             },
             Release {
-                version: "4.0.0",
-                source: Source::Installed { package: "it" },
+                version: "4.0.0".to_string(),
+                source: Source::Installed {
+                    package: "it".to_string(),
+                },
             },
         ];
-        let with = |now: Option<&str>| newest(RELEASES, |_| now.map(str::to_owned)).unwrap();
+        let with = |now: Option<&str>| newest(releases, |_| now.map(str::to_owned)).unwrap();
         assert_eq!(with(Some("3.5.12")), "3.5.12", "it has come out since");
         assert_eq!(with(Some("3.5.10")), "3.5.10");
         assert_eq!(with(Some("3.4.1")), "3.5.9", "an old distribution");

@@ -83,7 +83,13 @@ pub(super) fn download(name: &str, package: &str, version: &str, archives: &Path
 }
 
 /// Extracts the program `member` or, if there are `prefixes`, the matching files of that directory.
-pub(super) fn unpack(name: &str, archive: &Path, member: &str, prefixes: &[&str], into: &Path) -> Result<()> {
+pub(super) fn unpack(
+    name: &str,
+    archive: &Path,
+    member: &str,
+    prefixes: &[String],
+    into: &Path,
+) -> Result<()> {
     let mut command = script("unpack");
     command.arg(archive).arg(member).arg(into.join(member));
     run(name, command.args(prefixes))
@@ -112,7 +118,7 @@ with tarfile.open(sys.argv[1], "w:gz") as archive:
         let dir = tempfile::tempdir().unwrap();
         let (archive, into) = (dir.path().join("p.tar.gz"), dir.path().join("into"));
         run("p", python().args(["-c", ARCHIVE]).arg(&archive).arg(dir.path())).unwrap();
-        unpack("p", &archive, "p/jars", &["zoo"], &into).unwrap();
+        unpack("p", &archive, "p/jars", &["zoo".to_string()], &into).unwrap();
         assert!(only_file("p", &into.join("p/jars")).unwrap().ends_with("zoo.jar"));
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }

@@ -8,12 +8,6 @@ use splitbrain_reports::results::NemesisEvent;
 
 use crate::failure::{Failure, Result};
 
-/// Whether a fault of this type restarts its nodes.
-pub(crate) fn restarts(kind: FaultKind) -> bool {
-    use FaultKind::{CrashLoop, Kill, Power, Terminate, TornWrite, Upgrade};
-    matches!(kind, CrashLoop | Kill | Power | Terminate | TornWrite | Upgrade)
-}
-
 /// Reads `nemesis.jsonl`, as far as it has complete lines.
 ///
 /// # Errors

@@ -9,7 +9,7 @@ mod writer;
 
 pub use clock::{Clock, seconds_between};
 pub use event::{Event, Response};
+pub(crate) use fault_log::read_json_lines;
 pub use fault_log::read_nemesis;
-pub(crate) use fault_log::{read_json_lines, restarts};
 pub use recorder::{Pen, Recorder, Tally};
 pub use writer::{Buffer, Encoding};

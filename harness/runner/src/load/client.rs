@@ -386,6 +386,7 @@ fn is_stopped(stop: &mut watch::Receiver<bool>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_drivers::SharedDriver;
     use std::collections::VecDeque;
     use std::sync::Mutex;
 
@@ -479,7 +480,7 @@ mod tests {
             movement: None,
             read_mode: "log".into(),
             timeout: Duration::ZERO,
-            driver: Box::leak(Box::new(script)),
+            driver: SharedDriver::Owned(Arc::new(script)),
             has_sessions: false,
             has_versions: true,
             greeting: None,

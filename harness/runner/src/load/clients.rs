@@ -21,6 +21,7 @@ use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::Pen;
 use crate::workload::{Arrivals, Thread};
+use splitbrain_systems::TestedSystem;
 
 /// How long a client with a session stays on a node by default.
 const MOVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -42,10 +43,10 @@ fn name(thread: usize) -> String {
 impl Load {
     /// The state that the clients of a test share. Its pace begins now.
     pub(crate) fn of(test: &Test, view: &Arc<View>, pen: Pen) -> Result<Arc<Self>> {
-        let pace = match test.rate {
-            Some(rate) => Pace::open(Arrivals::new(rate, test.arrivals, test.seed), pen.clock()),
+        let pace = match test.load.rate {
+            Some(rate) => Pace::open(Arrivals::new(rate, test.load.arrivals, test.seed), pen.clock()),
             None => Pace::Closed {
-                reader_interval: test.mix.reader_interval.0,
+                reader_interval: test.load.mix.reader_interval.0,
             },
         };
         let generator = test.generator()?;
@@ -56,12 +57,12 @@ impl Load {
             pace,
             nodes,
             read_modes,
-            test.concurrency,
+            test.load.concurrency,
         ));
         load.view.get_or_init(|| Arc::clone(view));
         load.service.duties.get_or_init(|| Duties {
             voters: test.layout().voters,
-            has_standbys: test.spec().is_some_and(|file| file.standbys),
+            has_standbys: test.spec().standbys,
             may_reject: test.maelstrom().is_some(),
         });
         // Other generators may need the state of the operation to decode its response.
@@ -71,7 +72,7 @@ impl Load {
         if let Some(convergence) = Convergence::of(test)? {
             load.convergence.get_or_init(|| convergence);
         }
-        load.flood_rate.get_or_init(|| test.flood_rate);
+        load.flood_rate.get_or_init(|| test.options.flood_rate);
         Ok(load)
     }
 }
@@ -88,13 +89,14 @@ impl Clients {
             .filter(|_| driver.starts_programs())
         {
             let to = cluster.addrs()[place.node].endpoint(limit);
-            starts.spawn(async move { driver.connect(to, &name(thread)).await.map(drop) });
+            let value = driver.clone();
+            starts.spawn(async move { value.connect(to, &name(thread)).await.map(drop) });
         }
         starts.join_all().await;
     }
 
     /// Starts all clients of `test`. Must be called within a runtime.
-    pub(crate) fn start(test: &Test, system: &dyn System, cluster: &Cluster, load: &Arc<Load>) -> Self {
+    pub(crate) fn start(test: &Test, system: &TestedSystem, cluster: &Cluster, load: &Arc<Load>) -> Self {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         for (thread, place) in test.placements().into_iter().enumerate() {
@@ -102,8 +104,10 @@ impl Clients {
             let mode = &test.read_modes[place.read_mode];
             // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
             // If that node must stay idle, all clients stay, because opening a session is a write.
-            let moves = mode.claims_sessions() && !place.reader && !test.writes_avoid_faults;
-            let every = (test.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
+            let moves = mode.claims_sessions()
+                && !place.reader
+                && !test.options.writes_avoid_faults.unwrap_or_default();
+            let every = (test.options.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             // A client that left the spare node would never return to it.
             let every = every.filter(|_| !test.is_spare(place.node));
             let session = NodeSession::new(SessionSetup {
@@ -112,8 +116,8 @@ impl Clients {
                 first: place.node,
                 movement: every.map(|every| Movement { every, among: asked }),
                 read_mode: mode.name.clone(),
-                timeout: test.op_timeout.0,
-                driver: cluster.driver(),
+                timeout: test.load.op_timeout.0,
+                driver: cluster.driver().clone(),
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
                 greeting: test.greeting(),
@@ -126,7 +130,7 @@ impl Clients {
         Self {
             stop,
             tasks,
-            op_timeout: test.op_timeout.0,
+            op_timeout: test.load.op_timeout.0,
             load: Arc::clone(load),
         }
     }

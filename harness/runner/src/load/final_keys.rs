@@ -103,6 +103,7 @@ impl FinalKeys {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use splitbrain_checker::history::Outcome;
 
     use super::*;
@@ -113,7 +114,7 @@ mod tests {
     /// The keys after five acknowledged writes, each of which retires its key.
     fn after_five_writes(read_modes: &str) -> FinalKeys {
         let line = format!("splitbrain run --read-mode {read_modes} --keys 2 --ops-per-key 1 --mix write=1");
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let mut generator = test.generator().unwrap();
         for _ in 0..5 {
             let request = generator.next(Thread(0), false).as_register().unwrap();

@@ -92,6 +92,8 @@ impl LargeReads {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
+    use splitbrain_drivers::SharedDriver;
     use std::sync::Arc;
     use std::sync::atomic::AtomicU32;
 
@@ -157,7 +159,8 @@ mod tests {
     /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
     async fn read(timeouts: u32, lost: u32, reads_min: u64) -> (Vec<String>, u64) {
         let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
-        let test = crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap();
+        let test =
+            crate::config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
         let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
         while generator.large_read() < Some(30_000) {
             generator.next(Thread(0), false);
@@ -180,7 +183,7 @@ mod tests {
                 movement: None,
                 read_mode: "log".into(),
                 timeout: TIMEOUT,
-                driver: Box::leak(Box::new(server)),
+                driver: SharedDriver::Owned(Arc::new(server)),
                 has_sessions: false,
                 has_versions: false,
                 greeting: None,

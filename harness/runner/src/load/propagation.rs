@@ -52,7 +52,7 @@ impl Propagation {
         (!read_modes.is_empty() && test.ops().is_some()).then_some(Self {
             least,
             most,
-            has_diverged: test.omission == Some(Omission::Diverged),
+            has_diverged: test.faults.omission == Some(Omission::Diverged),
             read_modes,
         })
     }

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::workload::Request;
 use crate::workload::ops::{Effect, Op};
+use splitbrain_drivers::SharedDriver;
 
 /// Errors after which asking again at once is useless: the node is not there, or will not serve yet.
 const REFUSALS: [ErrorCode; 5] = [
@@ -48,7 +49,7 @@ pub struct SessionSetup {
     /// After how long each op is given up.
     pub timeout: Duration,
     /// What the nodes speak.
-    pub driver: &'static dyn Driver,
+    pub driver: SharedDriver,
     /// Whether the system knows of sessions: then a new connection goes on with the old one's.
     pub has_sessions: bool,
     /// Whether the versions in its answers mean anything.
@@ -328,7 +329,7 @@ mod tests {
             movement: every.map(|every| Movement { every, among }),
             read_mode: "log".into(),
             timeout,
-            driver: &splitbrain_drivers::json_lines::JsonLines,
+            driver: SharedDriver::Plain(&splitbrain_drivers::json_lines::JsonLines),
             has_sessions,
             has_versions: true,
             greeting: None,

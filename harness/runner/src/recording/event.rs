@@ -16,6 +16,7 @@ use super::{
     Change, ClientErrors, Comparison, Containers, EarlyStop, FinalReads, LoadFigures, ModelCheck, Reach,
     Recovery, SuiteOutcome, Symptoms, Teardown, Unserved,
 };
+use crate::config::derived::Adaptation;
 use crate::history::Tally;
 
 /// An observation of a run, listed in the usual order. Times are on the history's clock.
@@ -29,8 +30,7 @@ pub(crate) enum Event {
     ClusterStarting {
         time_ns: u64,
     },
-    /// The system rejected a compare-and-set as unsupported, so the load has none.
-    NoCas,
+    Adapted(Adaptation),
     /// The system is at fault for the next error.
     StartFailed(SystemError),
     LoadStarted {

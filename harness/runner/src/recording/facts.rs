@@ -16,9 +16,13 @@ use super::{
     Change, ClientErrors, Comparison, EarlyStop, Event, FinalReads, LoadFigures, ModelCheck, Reach, Recovery,
     Setting, SuiteOutcome, Symptoms, Teardown, Unserved,
 };
+use crate::config::derived::Adaptation;
+use crate::config::registry::Registry;
+use crate::config::test_file::Test;
 use crate::failure::Result;
-use crate::history::{Tally, read_json_lines, read_nemesis, restarts};
+use crate::history::{Tally, read_json_lines, read_nemesis};
 use crate::store::RunDirectory;
+use splitbrain_nemesis::schedule::FaultKind;
 
 /// What a run has observed so far. Most fields hold the last [`Event`] of their name, and are empty if there was none.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +31,7 @@ pub(crate) struct Facts {
     pub(crate) build: Option<Build>,
     pub(crate) version: Option<String>,
     pub(crate) cluster_start_ns: u64,
-    pub(crate) has_no_cas: bool,
+    pub(crate) adaptations: Vec<Adaptation>,
     pub(crate) start_failure: Option<SystemError>,
     pub(crate) load_start_ns: Option<u64>,
     pub(crate) unwatched: Vec<Node>,
@@ -67,6 +71,18 @@ pub(crate) struct Facts {
     pub(crate) is_finished: bool,
 }
 
+/// The plan that a stored run executed.
+///
+/// # Errors
+/// [`Failure::Input`](crate::failure::Failure::Input) if its plan or its record cannot be read.
+pub fn read_plan(run: &RunDirectory, registry: &Registry) -> Result<Test> {
+    let test = Test::read(&run.test_json(), registry)?;
+    match run.record().exists() {
+        true => test.adapted(&Facts::read(run)?.adaptations),
+        false => Ok(test),
+    }
+}
+
 impl Facts {
     /// The facts of a stored run.
     pub(crate) fn read(run: &RunDirectory) -> Result<Self> {
@@ -90,7 +106,7 @@ impl Facts {
             Event::Build(build) => self.build = Some(build),
             Event::Version(version) => self.version = Some(version),
             Event::ClusterStarting { time_ns } => self.cluster_start_ns = time_ns,
-            Event::NoCas => self.has_no_cas = true,
+            Event::Adapted(adaptation) => self.adaptations.push(adaptation),
             Event::StartFailed(error) => self.start_failure = Some(error),
             Event::LoadStarted { time_ns } => self.load_start_ns = Some(time_ns),
             Event::Unwatched(nodes) => self.unwatched = nodes,
@@ -142,7 +158,7 @@ impl Facts {
 
     fn heal(&mut self, fault: FaultRecord, effects: Effects) {
         // A node that this fault has restarted no longer needs a restart after an earlier disk error.
-        if fault.kind.parse().is_ok_and(restarts) {
+        if fault.kind.parse().is_ok_and(FaultKind::restarts) {
             for earlier in &mut self.effects {
                 earlier
                     .surviving_nodes

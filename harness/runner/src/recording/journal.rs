@@ -22,7 +22,6 @@ use crate::store::{RunDirectory, secrets};
 /// The files in which a run records its events, and the facts so far.
 #[derive(Debug)]
 pub(crate) struct Journal {
-    test_file: PathBuf,
     record: Mutex<Lines>,
     nemesis: Mutex<Lines>,
     facts: Mutex<Facts>,
@@ -37,7 +36,7 @@ pub(crate) struct Pacing {
     /// How long the schedule has waited for the cluster, and what it waits for now.
     pub(crate) held: Duration,
     pub(crate) awaited: Option<String>,
-    /// The time limit that goes with a regenerated schedule.
+    /// The time limit that goes with the schedule, which may have been generated again.
     pub(crate) time_limit: Option<Duration>,
 }
 
@@ -78,7 +77,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Journal {
     pub(crate) fn create(run: &RunDirectory) -> Result<Arc<Self>> {
         Ok(Arc::new(Self {
-            test_file: run.test_json(),
             record: Lines::create(run.record())?,
             nemesis: Lines::create(run.nemesis())?,
             facts: Mutex::default(),
@@ -118,13 +116,6 @@ impl Journal {
             .iter()
             .any(|it| (it.node, it.pid) == (crash.node, crash.pid));
         self.record_all((!is_known).then_some(Event::Crash(crash)));
-    }
-
-    /// Replaces `test.json`, after the load or the schedule was adapted to the system.
-    pub(crate) fn record_test(&self, test: &Test) {
-        if let Err(failure) = RunDirectory::write(&self.test_file, test.to_json().as_bytes()) {
-            self.record_error(failure);
-        }
     }
 
     /// Appends a role, a clock reading or a step of a fault to `nemesis.jsonl`.

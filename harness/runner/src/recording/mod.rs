@@ -15,6 +15,7 @@ mod suite;
 pub(crate) use cluster::{Change, Comparison, Containers, Demand, Mismatch, Reach, Recovery};
 pub(crate) use event::{Event, Repetition, Setting};
 pub(crate) use facts::Facts;
+pub use facts::read_plan;
 pub(crate) use journal::Journal;
 pub(crate) use load::{ClientErrors, EarlyStop, FinalReads, LoadFigures, ModelCheck, UpdateErrors};
 pub(crate) use nodes::{CorruptedFile, Crash, Symptoms, Teardown, describe_crashes, ended};

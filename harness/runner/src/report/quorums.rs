@@ -260,6 +260,9 @@ mod tests {
             alone: false,
             nodes: Vec::new(),
             seed: 11,
+            inject_after: BTreeSet::new(),
+            heal_after: BTreeSet::new(),
+            is_optional: false,
         }
     }
 

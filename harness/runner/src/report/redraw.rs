@@ -7,6 +7,7 @@ use splitbrain_reports::results::RunResults;
 use super::write;
 use crate::check::RunHistory;
 use crate::check::long::Long;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
@@ -17,8 +18,8 @@ use crate::store::RunDirectory;
 ///
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
-pub fn redraw(folder: &RunDirectory, results: &RunResults) -> Result<()> {
-    let test = Test::read(&folder.test_json())?;
+pub fn redraw(folder: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<()> {
+    let test = crate::read_plan(&folder, registry)?;
     test.workload()?;
     let file = folder.history();
     let shown = results

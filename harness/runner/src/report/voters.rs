@@ -117,6 +117,9 @@ mod tests {
                 alone: false,
                 nodes: Vec::new(),
                 seed: 0,
+                inject_after: BTreeSet::new(),
+                heal_after: BTreeSet::new(),
+                is_optional: false,
             }],
             ..Schedule::default()
         };

@@ -130,7 +130,7 @@ pub(crate) fn store_report(
         nemesis,
         diagram: diagram.as_ref(),
         staleness: &staleness,
-        concurrency: test.concurrency as u64,
+        concurrency: test.load.concurrency as u64,
         configuration: &configuration,
         logs: &folder.node_logs(&test.all_nodes()),
         ..RunData::new(results, routed.as_ref().unwrap_or(&run.history))

@@ -22,6 +22,7 @@ use crate::cluster::container;
 use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::config::{self, catalog, claims};
 use crate::exit::Exit;
@@ -44,14 +45,14 @@ const LINE_CHARS_MAX: usize = 400;
 ///
 /// # Errors
 /// If the options are invalid.
-pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> {
-    let system = catalog::system(options.system.as_deref().unwrap_or_default())?;
+pub fn workload_tests(options: &TestOptions, store: &Path, registry: &Registry) -> Result<Vec<Test>> {
+    let system = registry.system(options.system.as_deref().unwrap_or_default())?;
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
         None => {
-            let served = catalog::served(system).into_iter().filter(|it| !it.is_unsafe);
+            let served = registry.served(&system).into_iter().filter(|it| !it.is_unsafe);
             let (mut usable, skipped): (Vec<&Workload>, Vec<&Workload>) =
-                served.partition(|it| claims::can_judge(system, it));
+                served.partition(|it| claims::can_judge(&system, it));
             if !skipped.is_empty() {
                 let names: Vec<&str> = skipped.iter().map(|it| it.name).collect();
                 output::note_once(&format!(
@@ -72,7 +73,7 @@ pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> 
             store: Some(store.to_owned()),
             ..options.clone()
         };
-        config::configure(options)
+        config::configure(options, registry)
     };
     match workloads.is_empty() {
         true => Ok(vec![resolve(None)?]),
@@ -84,9 +85,9 @@ pub fn workload_tests(options: &TestOptions, store: &Path) -> Result<Vec<Test>> 
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn doctor(options: &TestOptions, json: bool) -> Result<ExitCode> {
+pub fn doctor(options: &TestOptions, json: bool, registry: &Registry) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
-    let tests = workload_tests(options, &store)?;
+    let tests = workload_tests(options, &store, registry)?;
     preflight(&tests[0])?;
     let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
     if !Kind::of(&tests[0]).is_sandboxed {
@@ -119,7 +120,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         stage.progress.finish();
         stage.cluster.deployment.stop(&stage.cluster).1?;
         let mut sections = sections?;
-        if let Some(spec) = test.spec().filter(|it| it.path().is_some()) {
+        if let Some(spec) = Some(test.spec()).filter(|it| it.path().is_some()) {
             let rendered = super::rendered::describe(stage.cluster.plans(), &spec.to_toml());
             sections.splice(
                 0..0,
@@ -162,7 +163,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         ));
     } else {
         output::print(&render(&sections, output::width()));
-        let system = test.spec().map_or(test.system.clone(), |file| file.reference());
+        let system = test.spec().reference();
         let system = shlex::try_quote(&system).unwrap_or_default();
         let next = match config::external::suggested_faults(test) {
             Some(faults) => format!("inject faults:\n  splitbrain run {system}{faults}"),
@@ -210,7 +211,7 @@ fn finding(what: &str, result: std::result::Result<String, String>) -> Exchange 
     }
 }
 
-impl<'a> Stage<'a> {
+impl<'a> Stage {
     async fn examine(&mut self, tests: &'a [Test]) -> Result<Vec<Section>> {
         let view = View::new(&self.test.all_nodes(), self.system.properties().has_leader);
         let (mut watchers, began) = (JoinSet::new(), std::time::Instant::now());
@@ -240,8 +241,8 @@ impl<'a> Stage<'a> {
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
-        let printed = fetch::version_output(self.system, self.test.program())?;
-        let version = fetch::reported_version(self.system, printed.as_deref())
+        let printed = fetch::version_output(&self.system, self.test.program())?;
+        let version = fetch::reported_version(&self.system, printed.as_deref())
             .or_else(|| crate::build::version(printed.as_deref()?));
         cluster.push(finding(
             "version",
@@ -285,13 +286,13 @@ impl<'a> Stage<'a> {
         cluster.extend(listed.map(|result| finding("membership", result)));
         let mut sections = vec![("Cluster".to_owned(), cluster)];
         for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
-            self.test = Cow::Borrowed(test);
+            self.test = test.clone();
             let exchanges = match test.ops() {
-                None if test.spec().is_some() => self.try_requests(&view, true).await.1,
+                None if test.spec().has_file() => self.try_requests(&view, true).await.1,
                 _ => self.sample(&view, index).await?,
             };
             let has_failed = exchanges.iter().any(|exchange| exchange.result.is_err());
-            sections.push((format!("Workload {}", test.workload), exchanges));
+            sections.push((format!("Workload {}", test.load.workload), exchanges));
             // The other workloads would most likely fail for the same reason.
             if has_failed {
                 break;
@@ -302,7 +303,7 @@ impl<'a> Stage<'a> {
 
     /// Tries one operation of each kind of the workload, in each read mode.
     async fn sample(&self, view: &View, index: usize) -> Result<Vec<Exchange>> {
-        let (test, workload, thread) = (&*self.test, self.test.workload()?, Thread(0));
+        let (test, workload, thread) = (&self.test, self.test.workload()?, Thread(0));
         let mut generator = test.generator()?;
         if workload.ops.is_some_and(|ops| ops.model.has_transactions()) {
             (0..index * SKIPPED_TRANSACTIONS).for_each(|_| drop(generator.next(thread, false)));
@@ -320,8 +321,8 @@ impl<'a> Stage<'a> {
                 first: 0,
                 movement: None,
                 read_mode: mode.name.clone(),
-                timeout: 4 * test.op_timeout.0,
-                driver: self.cluster.driver(),
+                timeout: 4 * test.load.op_timeout.0,
+                driver: self.cluster.driver().clone(),
                 has_sessions: self.system.has_sessions(),
                 has_versions: test.versions()? != Some(VersionScope::None),
                 greeting: test.greeting(),
@@ -344,7 +345,7 @@ impl<'a> Stage<'a> {
                         &mut *generator,
                         (thread, &op),
                         exchanged.completion,
-                        test.nodes.len(),
+                        test.cluster.nodes.len(),
                     );
                     exchanges.push(Exchange {
                         what: format!("{} (`{}`)", op.f, mode.name),

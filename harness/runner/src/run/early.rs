@@ -64,7 +64,7 @@ impl Early {
     pub(crate) fn start(test: &Test, pen: Pen) -> Result<Self> {
         let (finder, found) = watch::channel(None);
         let mut early = Self { found, stop: None };
-        if !test.stop_on_violation && !test.stops_when_decided {
+        if !test.stops_on_violation() && !test.stops_when_decided {
             return Ok(early);
         }
         if unpromised_by(test)?.is_some() {
@@ -78,12 +78,12 @@ impl Early {
         if !test
             .read_modes
             .iter()
-            .any(|mode| is_prefix_closed(test, &mode.claim))
+            .any(|mode| test.is_prefix_closed(&mode.claim))
         {
             output::note(&format!(
                 "note: --stop-on-violation has no effect: the claims of the workload {} can be checked only \
                  after the run",
-                test.workload
+                test.load.workload
             ));
             return Ok(early);
         }
@@ -122,24 +122,6 @@ impl Early {
     pub(crate) fn end(&mut self) -> Option<EarlyStop> {
         self.stop = None;
         self.found.borrow().clone()
-    }
-}
-
-impl Test {
-    /// Applies the default of `run` for `--stop-on-violation`.
-    pub fn stop_when_decided(&mut self) {
-        self.stops_when_decided = self.is_decided_by_a_violation();
-        self.command = rerun::command(self, self.has_all_read_modes);
-    }
-
-    /// Whether the first violation answers all that the test asks, so that `run` need not complete its default schedule.
-    pub(crate) fn is_decided_by_a_violation(&self) -> bool {
-        let has_one_claim = matches!(&self.read_modes[..], [mode] if is_prefix_closed(self, &mode.claim))
-            && self.availability.is_none()
-            && self.spec().is_none_or(|file| !file.has_suite())
-            && matches!(unpromised_by(self), Ok(None));
-        // Only registers are checked incrementally.
-        self.is_paced && self.has_derived_time_limit && self.ops().is_none() && has_one_claim
     }
 }
 
@@ -186,21 +168,10 @@ impl Prefix {
     }
 }
 
-/// Whether a prefix of a run that violates this claim proves that the whole run does.
-fn is_prefix_closed(test: &Test, claim: &str) -> bool {
-    match test.ops() {
-        _ if claim == Consistency::Linearizable.name() => true,
-        // The weaker models are checked by versions, and those of a user's system may turn out to define no order.
-        None => test.has_exact_versions(),
-        // Most isolation levels ignore real time, so a later write may explain an earlier read. `eventual` is about the end.
-        Some(ops) => claim == OWN_RULE && ops.model.is_rule_prefix_closed(),
-    }
-}
-
 fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
     let limits = || JudgeOptions::of_run(Span(real(TIME_LIMIT.0))).with_memory_limit(MEMORY_LIMIT_BYTES);
     for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
-        if is_prefix_closed(test, claim) && checker.is_violated(claim, &modes, &limits()) {
+        if test.is_prefix_closed(claim) && checker.is_violated(claim, &modes, &limits()) {
             let alone = modes
                 .chunks(1)
                 .find(|mode| checker.is_violated(claim, mode, &limits()));
@@ -244,6 +215,7 @@ fn processor_time() -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use splitbrain_checker::history::{Action, CompletionDetails, Key, Outcome, ProcessId, Value};
 
     use super::*;
@@ -257,7 +229,7 @@ mod tests {
     #[test]
     fn modes_that_violate_their_claim_only_together_are_found_together() {
         let options = TestOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
-        let test = configure(options).unwrap();
+        let test = configure(options, &Registry::default()).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::create(
             file.path(),
@@ -312,14 +284,8 @@ mod tests {
             ("--read-mode log --nemesis none", false),
         ] {
             let line = format!("splitbrain run {options}");
-            let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
             // A campaign starts its runs with this command, and needs all of their faults.
-            assert_eq!(
-                test.command.contains("--stop-on-violation=false"),
-                expected,
-                "{options}"
-            );
-            test.stop_when_decided();
             assert_eq!(test.stops_when_decided, expected, "{options}");
             assert!(!test.command.contains("--stop-on-violation"), "{options}");
         }

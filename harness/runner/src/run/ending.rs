@@ -36,11 +36,11 @@ fn mark(file: &Path, is_recovering: bool) {
     };
 }
 
-impl Stage<'_> {
+impl Stage {
     pub(super) fn recovery_limits(&self, start_up: Duration) -> Limits {
-        match self.test.control {
+        match self.test.options.control {
             Some(Control::Outage) => Limits::KEPT_DOWN,
-            _ => Limits::new(self.system, &self.scale, start_up, self.test.time_limit.0),
+            _ => Limits::new(&self.system, &self.scale, start_up, self.test.load.time_limit.0),
         }
     }
 
@@ -60,14 +60,14 @@ impl Stage<'_> {
         if self.interrupted.borrow().is_some() || has_deaths(&self.cluster) {
             return None;
         }
-        let system = self.system;
+        let system = &self.system;
         let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
         let limits = self.recovery_limits(start_up);
-        let has_faults = !self.test.schedule.events.is_empty();
+        let has_faults = !self.test.faults.schedule.events.is_empty();
         let ok_ops_min = self.test.ok_ops_min();
         let (marker, began_ns) = (&self.recovering, self.pen.clock().now_ns());
         let recovered = async {
-            let recovery = recover(view, members, &cluster, system, limits);
+            let recovery = recover(view, members, &cluster, &system, limits);
             let mut recovery =
                 recover_without_corrupted(recovery, (view, members, &cluster), limits.timeout, majority)
                     .await;
@@ -166,7 +166,7 @@ impl Stage<'_> {
             let before = applied().await;
             let limits = final_reads::Limits {
                 stall: self.final_reads_limit(),
-                load: self.test.time_limit.0,
+                load: self.test.load.time_limit.0,
                 reads_min: self.test.ok_ops_min(),
                 convergence: Some(recovery_time),
             };
@@ -253,6 +253,6 @@ impl Stage<'_> {
         let failover_time = self.scale.failover_time.unwrap_or_default();
         FINAL_READS_LIMIT
             .max(failover_time)
-            .max(8 * self.test.op_timeout.0)
+            .max(8 * self.test.load.op_timeout.0)
     }
 }

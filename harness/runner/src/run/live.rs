@@ -24,6 +24,7 @@ use crate::cluster::host_load::CpuWait;
 use crate::cluster::membership::{self, Engine};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
+use crate::config::derived::Adaptation;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
@@ -38,6 +39,8 @@ use crate::load::Load;
 use crate::logs::capture::ClientErrors;
 use crate::recording::{EarlyStop, Event, Journal, LoadFigures, Reach, Symptoms, Unserved};
 use crate::suite::Suite;
+use crate::units::Span;
+use splitbrain_systems::TestedSystem;
 
 /// A longer wait is shown in the progress line.
 pub(super) const SILENT_WAIT: Duration = Duration::from_secs(3);
@@ -47,11 +50,11 @@ pub(super) const TICK: Duration = Duration::from_millis(200);
 pub(super) const AFTERWARDS: Duration = Duration::from_secs(2);
 
 /// What the live part needs.
-pub(super) struct Stage<'a> {
-    /// The test; once its nodes are up, without what they turned out not to serve.
-    pub(super) test: Cow<'a, Test>,
+pub(super) struct Stage {
+    /// The plan, with the adaptations that the later steps need.
+    pub(super) test: Test,
     /// Its system.
-    pub(super) system: &'static dyn System,
+    pub(super) system: TestedSystem,
     /// The system's time scale.
     pub(super) scale: TimeScale,
     /// The cluster, not started yet.
@@ -100,7 +103,7 @@ impl Running {
             unsent: self
                 .load
                 .pace
-                .never_asked(end_ns.saturating_sub(test.op_timeout.0.as_nanos() as u64)),
+                .never_asked(end_ns.saturating_sub(test.load.op_timeout.0.as_nanos() as u64)),
             cpu_wait: self.cpu_wait.and_then(CpuWait::share),
             demand: self.meter.and_then(Meter::finish),
             in_doubt: view.longest_in_doubt(),
@@ -140,7 +143,7 @@ impl Ending<'_> {
     }
 }
 
-impl Stage<'_> {
+impl Stage {
     /// Executes the run, and returns the test as it was adapted to the system. Errors are recorded, because the history up to them is
     /// still checked.
     pub(super) async fn execute(mut self) -> Test {
@@ -165,7 +168,7 @@ impl Stage<'_> {
         journal.record_all(self.interrupted.borrow().map(|_| Event::Interrupted));
         result.unwrap_or_else(|failure| journal.record_error(failure));
         self.progress.finish();
-        self.test.into_owned()
+        self.test
     }
 
     /// Records the findings of the clients and of the status requests that are not recorded yet.
@@ -186,11 +189,11 @@ impl Stage<'_> {
 
     pub(super) fn membership(&self, view: &Arc<View>) -> membership::Context {
         membership::Context {
-            system: self.system,
+            system: self.system.clone(),
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
             clock: self.pen.clock(),
-            op_timeout: self.test.op_timeout.0,
+            op_timeout: self.test.load.op_timeout.0,
             start_timeout: self.scale.start_timeout(),
             failover_time: self.scale.failover_time,
         }
@@ -198,7 +201,7 @@ impl Stage<'_> {
 
     async fn load(&mut self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Result<()> {
         let changes =
-            (self.test.schedule.spares() > 0).then(|| Engine::start(&self.membership(view), watchers));
+            (self.test.faults.schedule.spares() > 0).then(|| Engine::start(&self.membership(view), watchers));
         let mut sources = self.sources();
         for source in &mut sources {
             if !source.prepare(self).await? {
@@ -215,8 +218,8 @@ impl Stage<'_> {
             load: &load,
             cluster: &cluster,
             journal: &journal,
-            op_timeout: self.test.op_timeout.0,
-            has_majority_quorums: self.system.spec().is_some_and(|spec| spec.majority),
+            op_timeout: self.test.load.op_timeout.0,
+            has_majority_quorums: self.system.spec().has_file() && self.system.spec().majority,
         };
         let recovery_time = self.recovery_limits(running.start_up).recovery_time;
         let test = self.test.clone();
@@ -277,7 +280,7 @@ impl Stage<'_> {
     ) -> Result<Running> {
         let (clock, cluster_start_ns) = (self.pen.clock(), self.journal.facts().cluster_start_ns);
         self.cluster.settle(
-            self.system,
+            &self.system,
             Duration::from_nanos(clock.now_ns() - cluster_start_ns),
         )?;
         // No request may precede this time.
@@ -309,7 +312,7 @@ impl Stage<'_> {
         changes: Option<Arc<Engine>>,
     ) -> Result<Nemesis> {
         let nemesis = Nemesis::start(Context {
-            test: self.test.clone().into_owned(),
+            test: self.test.clone(),
             scale: self.scale,
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
@@ -318,7 +321,7 @@ impl Stage<'_> {
                 None => Arc::new(FixedMembers),
             },
             administrator: Administrator {
-                system: self.system,
+                system: self.system.clone(),
                 cluster: Arc::clone(&self.cluster),
                 view: Arc::clone(view),
                 runtime: tokio::runtime::Handle::current(),
@@ -349,20 +352,19 @@ impl Stage<'_> {
         })
         .await;
         let outcome = conducted.unwrap_or_else(|error| Err(error.to_string()));
-        let conducted = outcome.and_then(|mut outcome| {
+        let conducted = outcome.and_then(|conducted| {
             // A repetition must not have further faults, which could repair what these broke.
-            let last = self.journal.facts().faults.keys().next_back().copied();
-            if let Some(last) = last
-                && self.journal.facts().is_shortened
-            {
-                outcome.test.end_after_fault(last, AFTERWARDS);
-            }
-            self.scale = TimeScale::of(&outcome.test).map_err(|failure| failure.to_string())?;
-            self.journal.record_test(&outcome.test);
-            self.journal
-                .record_all(outcome.notes.into_iter().map(Event::Note));
-            self.test = Cow::Owned(outcome.test);
-            outcome.conducted.map_err(|error| crate::failure::causes(&error))
+            let facts = self.journal.facts().clone();
+            let last = facts.faults.keys().next_back().filter(|_| facts.is_shortened);
+            let ended = last.map(|&fault| Adaptation::EndedAfter {
+                fault,
+                tail: Span(AFTERWARDS),
+            });
+            self.journal.record_all(ended.map(Event::Adapted));
+            let adapted = self.test.adapted(&self.journal.facts().adaptations);
+            self.test = adapted.map_err(|failure| failure.to_string())?;
+            self.scale = TimeScale::of(&self.test).map_err(|failure| failure.to_string())?;
+            conducted.map_err(|error| crate::failure::causes(&error))
         });
         match conducted {
             Ok(conducted) if conducted.kept_down.is_empty() => {}
@@ -412,7 +414,7 @@ impl Stage<'_> {
 
     /// Reads the clocks of the nodes, if faults skew them.
     fn read_clocks(&self) -> Result<Option<ClockReader>> {
-        let kinds = self.test.schedule.kinds();
+        let kinds = self.test.faults.schedule.kinds();
         if !kinds.into_iter().any(FaultKind::strikes_clocks) {
             return Ok(None);
         }

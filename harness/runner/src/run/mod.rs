@@ -85,7 +85,7 @@ pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
     let junit = junit.map(Junit::open).transpose()?;
     let reporting = Reporting {
         json,
-        is_verbose: test.is_verbose,
+        is_verbose: test.options.verbose,
         junit: junit.as_ref(),
         faster_run: None,
     };
@@ -136,8 +136,7 @@ impl Reporting<'_> {
 
 /// Only containers get subordinate IDs: other nodes write to the store, whose files must belong to the user.
 fn enter_sandbox(test: &Test, used: &[PathBuf]) -> std::result::Result<Entered, SandboxError> {
-    let ids = test
-        .spec()
+    let ids = Some(test.spec())
         .filter(|file| file.has_containers())
         .and_then(|_| SubordinateIds::find().ok());
     let entered = sandbox::enter_with_ids(used, ids.as_ref())?;
@@ -159,7 +158,7 @@ fn remove_proxy_variables() {
 /// What the run uses of the host, wherever it lies: its store, and what options or the file of a user's own system name.
 fn used(test: &Test) -> Result<Vec<PathBuf>> {
     let mut used = vec![test.store.clone()];
-    used.extend(test.options.values().map(PathBuf::from));
+    used.extend(test.settings.values().map(PathBuf::from));
     let system = test.system()?;
     used.extend(
         system
@@ -167,10 +166,9 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
             .release
             .map(|released| released.folder.clone()),
     );
-    let included = system.spec().map_or_else(Vec::new, |spec| spec.included());
-    for own in system.spec().into_iter().chain(included) {
+    for own in [system.spec()].into_iter().chain(system.spec().included()) {
         used.extend(own.has_server().then(fetch::cache));
-        used.push(own.folder.clone());
+        used.extend(own.has_file().then(|| own.folder.clone()));
         used.extend(
             own.commands()
                 .into_iter()
@@ -179,7 +177,7 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
         );
         used.extend(own.package_directory());
     }
-    if system.spec().is_some() {
+    if system.spec().has_file() {
         used.extend(container::host_paths(test)?);
     }
     Ok(used)
@@ -190,8 +188,8 @@ fn preflight(test: &Test) -> Result<()> {
     Limits::from_environment()?;
     store::check_writable(&test.store)?;
     let system = test.system()?;
-    crate::config::external::check_consent(system, test.allows_external)?;
-    crate::config::catalog::provide(system, test.program())?;
+    crate::config::external::check_consent(system, test.options.allow_external)?;
+    test.registry().provide(system, test.program())?;
     container::provide(test)?;
     if let Some(Missing { problem, fix, or }) = system.properties().program.missing(test.program()) {
         let fix = match or {
@@ -210,7 +208,7 @@ fn preflight(test: &Test) -> Result<()> {
             test.system
         )));
     }
-    let bends_clocks = test.nemesis.iter().any(|kind| kind.strikes_clocks());
+    let bends_clocks = test.faults.kinds.iter().any(|kind| kind.strikes_clocks());
     if system.properties().clocks == Clocks::Preload
         && bends_clocks
         && !test.skews_virtual_clocks()
@@ -224,12 +222,13 @@ fn preflight(test: &Test) -> Result<()> {
             fix: Some("set `libfaketime = true` in the system file, or omit the clock faults".to_owned()),
         })?;
     }
-    let of_faults = test.nemesis.iter().flat_map(|kind| {
+    let of_faults = test.faults.kinds.iter().flat_map(|kind| {
         test.needs_of(*kind)
             .iter()
             .map(move |facility| (format!("fault {kind}"), *facility))
     });
     let of_triggers = test
+        .faults
         .schedule
         .trigger_needs()
         .into_iter()
@@ -274,7 +273,7 @@ fn create_directory(test: &Test) -> Result<RunDirectory> {
     )?;
     RunDirectory::write(&folder.test_json(), test.to_json().as_bytes())?;
     system_files::store(test, &folder)?;
-    if test.spec().is_some() {
+    if test.spec().has_file() {
         RunDirectory::write(&folder.path().join(store::secrets::UNMASKED), &[])?;
     }
     Ok(folder)
@@ -296,12 +295,14 @@ fn inside(
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
     let journal = Journal::create(folder)?;
-    let ended = record_run(test, folder, &journal, faster_run, &runtime);
+    let ended = shown_logs::show_during(test, folder, || {
+        record_run(test, folder, &journal, faster_run, &runtime)
+    });
     let mut errors = Vec::from_iter(journal.finish());
     let mut assessed = match errors.is_empty() {
-        true => assess(folder)?,
+        true => assess(folder, test.registry())?,
         // A full disk must not hide a finding.
-        false => assess_facts(folder, journal.facts().clone())?,
+        false => assess_facts(folder, journal.facts().clone(), test.registry())?,
     };
     let packets = ended.as_ref().ok().and_then(|it| it.packets.as_ref());
     errors.extend(
@@ -334,13 +335,11 @@ fn record_run(
     runtime: &Runtime,
 ) -> Result<Ended> {
     journal.record(Event::Began(record::setting(test, folder, faster_run)));
-    let exempt = test.spec().map_or(0, |file| file.group_nodes(false));
+    let exempt = test.spec().group_nodes(false);
     let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
     let limits = Limits::from_environment().and_then(|limits| limits.enforce(folder, &logged));
     let limits = limits.inspect_err(|failure| journal.record_error(failure))?;
-    let ended = shown_logs::show_during(test, folder, || {
-        runtime.block_on(record::record(test, folder, journal, faster_run.is_some()))
-    });
+    let ended = runtime.block_on(record::record(test, folder, journal, faster_run.is_some()));
     let ended = ended.inspect_err(|failure| journal.record_error(failure));
     if let Err(error) = store::secrets::erase(folder) {
         journal.record_error(format!(
@@ -390,7 +389,7 @@ fn warn_of_gaps(test: &Test) {
     }
     output::note(&format!(
         "note: {} client threads leave {gaps} pairs of node and read mode without a client; {} would cover all",
-        test.concurrency,
+        test.load.concurrency,
         layout.pairs()
     ));
 }

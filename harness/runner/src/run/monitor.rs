@@ -32,7 +32,7 @@ pub(super) enum Ended {
     Otherwise,
 }
 
-impl Stage<'_> {
+impl Stage {
     /// Whether different digests of one version end the load.
     pub(super) fn has_diverged(&self, view: &View) -> bool {
         self.early.is_active() && !view.compared().mismatches.is_empty()
@@ -47,8 +47,9 @@ impl Stage<'_> {
 
     /// Whether more load would show nothing. The rules report the cause.
     fn is_over(&self, view: &View, load: &Load, nemesis: &Nemesis) -> Result<bool> {
-        let stops_at_crash =
-            self.test.stop_on_violation && self.early.is_active() && Profile::of(self.system).stops_at_crash;
+        let stops_at_crash = self.test.stops_on_violation()
+            && self.early.is_active()
+            && Profile::of(&self.system).stops_at_crash;
         // Until then, the conductor reports the crashes.
         let crashes = nemesis
             .is_finished()
@@ -79,13 +80,13 @@ impl Stage<'_> {
         let unwatched = self.cluster.processes().with_unwatched_processes();
         self.journal
             .record_all((!unwatched.is_empty()).then_some(Event::Unwatched(unwatched)));
-        let era = self.system.properties().era;
+        let era = self.system.properties().era.to_owned();
         let mut interrupted = self.interrupted.clone();
         let mut ticks = ticks();
         let mut ok_before = 0;
         let mut tick_before = started;
         let mut faults_ended = None;
-        let mut time_limit = self.test.time_limit.0;
+        let mut time_limit = self.test.load.time_limit.0;
         let waits = longest_waits(&self.test);
         loop {
             if faults_ended.is_none() && nemesis.is_finished() {
@@ -113,17 +114,17 @@ impl Stage<'_> {
                     // The first tick is immediate, which would give an infinite rate.
                     let seconds = now.duration_since(tick_before).max(TICK).as_secs_f64();
                     let elapsed = started.elapsed();
-                    let extension = if self.test.has_derived_time_limit { postponed } else { Duration::ZERO };
+                    let extension = if self.test.load.has_derived_time_limit { postponed } else { Duration::ZERO };
                     self.progress.show(&Snapshot {
                         elapsed,
                         left: (time_limit + extension).saturating_sub(elapsed),
-                        may_last_longer: self.test.is_paced && self.test.has_derived_time_limit && faults_ended.is_none(),
+                        may_last_longer: self.test.faults.is_paced && self.test.load.has_derived_time_limit && faults_ended.is_none(),
                         ok_per_second: (tally.ok - ok_before) as f64 / seconds,
                         is_driverless: self.test.is_driverless(),
                         ok: tally.ok,
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),
-                        era,
+                        era: era.clone(),
                         faults: active_faults(&self.journal, changes),
                     });
                     (ok_before, tick_before) = (tally.ok, now);
@@ -176,7 +177,7 @@ fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Du
 
 /// How long the schedule may wait for its triggers, actions and commands in total.
 fn longest_waits(test: &Test) -> Duration {
-    let schedule = &test.schedule;
+    let schedule = &test.faults.schedule;
     if let Some(timeout) = Kind::of(test).fault_timeout {
         return timeout * schedule.events.len() as u32;
     }

@@ -14,9 +14,11 @@ use tokio::time::{self, Instant};
 use super::live::Stage;
 use crate::cluster::view::View;
 use crate::config::catalog;
+use crate::config::derived::Adaptation;
 use crate::output;
 use crate::recording::Event;
 use crate::workload::Weights;
+use splitbrain_drivers::SharedDriver;
 
 /// A key that no workload uses, and that fits into a signed integer of 32 bits.
 const KEY: u64 = (1 << 31) - 1;
@@ -43,7 +45,7 @@ const IGNORED_CONDITION: &str = "the write succeeded although its condition was 
 /// Whom to ask, and how.
 struct Preflight {
     /// What the system speaks.
-    driver: &'static dyn Driver,
+    driver: SharedDriver,
     /// The node that leads; any, where none does.
     at: NodeAddrs,
     /// How long an answer may take.
@@ -101,7 +103,7 @@ enum End {
     Unable,
 }
 
-impl Stage<'_> {
+impl Stage {
     /// Tries what the clients will ask for, where nobody knows whether the system understands it. What it does not have is not asked
     /// for thereafter.
     pub(super) async fn try_requests(
@@ -109,8 +111,8 @@ impl Stage<'_> {
         view: &View,
         is_doctor: bool,
     ) -> (Result<(), (Option<SystemError>, String)>, Vec<Exchange>) {
-        let (Some(at), Some(file), None) = (self.first_choice(view), self.test.spec(), self.test.ops())
-        else {
+        let file = self.test.spec();
+        let (Some(at), true, None) = (self.first_choice(view), file.has_file(), self.test.ops()) else {
             return (Ok(()), Vec::new());
         };
         if file.maelstrom.is_some() || file.is_driverless() {
@@ -119,13 +121,13 @@ impl Stage<'_> {
         }
         let must_succeed = file.client.is_some();
         let mut preflight = Preflight {
-            driver: self.cluster.driver(),
+            driver: self.cluster.driver().clone(),
             at,
             // The first requests to a server are often slow.
-            timeout: self.test.op_timeout.0 * if must_succeed { 4 } else { 1 },
-            has_versions: catalog::versions(self.system) != Some(VersionScope::None),
+            timeout: self.test.load.op_timeout.0 * if must_succeed { 4 } else { 1 },
+            has_versions: catalog::versions(&self.system) != Some(VersionScope::None),
             has_sessions: self.system.has_sessions(),
-            weights: self.test.mix.weights,
+            weights: self.test.load.mix.weights,
             limit: if must_succeed {
                 self.scale.start_timeout() / 4
             } else {
@@ -140,9 +142,11 @@ impl Stage<'_> {
             Ok(true) | Err(End::Unable) => Ok(()),
             Ok(false) => {
                 output::note("note: the system has no cas, so the workload omits it");
-                self.test.to_mut().mix.weights.cas = 0;
-                self.journal.record(Event::NoCas);
-                self.journal.record_test(&self.test);
+                self.journal.record(Event::Adapted(Adaptation::NoCas));
+                self.test = self
+                    .test
+                    .adapted(&[Adaptation::NoCas])
+                    .expect("it names no fault");
                 Ok(())
             }
             Err(End::Misfit(sentence)) => Err((Some(SystemError::MalformedResponse), sentence)),

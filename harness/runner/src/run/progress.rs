@@ -35,7 +35,7 @@ pub struct Snapshot {
     /// The nodes that believe they lead, with their terms or epochs; none where the system has no leader.
     pub(crate) leaders: Option<Vec<(String, u64)>>,
     /// What the system calls those.
-    pub era: &'static str,
+    pub era: String,
     /// The faults that are active now, `partition isolated-leader`.
     pub faults: Vec<String>,
 }
@@ -150,7 +150,7 @@ mod tests {
             ok: 8_000,
             info: 3,
             leaders: Some(vec![("n1".into(), 2), ("n4".into(), 3)]),
-            era: "term",
+            era: "term".to_owned(),
             faults: vec!["partition isolated-leader".into(), "pause one".into()],
         };
         let expected = "  7 s,  23+ s left |   1234 ops/s | leader n1 (term 2) and n4 (term 3) | partition isolated-leader + pause one | 8000 ok, 3 info";

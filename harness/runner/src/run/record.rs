@@ -58,11 +58,7 @@ pub(super) fn setting(test: &Test, folder: &RunDirectory, faster_run: Option<&Fa
 }
 
 /// Creates the history and the cluster of a run, without starting anything.
-pub(super) fn stage<'a>(
-    test: &'a Test,
-    folder: &RunDirectory,
-    journal: Arc<Journal>,
-) -> Result<(Stage<'a>, Recorder)> {
+pub(super) fn stage(test: &Test, folder: &RunDirectory, journal: Arc<Journal>) -> Result<(Stage, Recorder)> {
     let kind = Kind::of(test);
     let interrupted = interrupt::listen_in_run(!kind.is_sandboxed)
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
@@ -76,8 +72,8 @@ pub(super) fn stage<'a>(
     let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
     let (cluster, quiet) = (Arc::new((kind.build)(test, system, folder)?), Arc::default());
     let stage = Stage {
-        test: Cow::Borrowed(test),
-        system,
+        test: test.clone(),
+        system: system.clone(),
         scale: TimeScale::of(test)?,
         suite: Suite::start(test, &cluster, &journal, &quiet, recorder.pen().clock())?,
         quiet,
@@ -116,8 +112,7 @@ pub(super) async fn record(
     let logs = capture_logs(folder, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
     let packets = capture::begin(test, clock);
-    let has_wrapper =
-        stage.system.spec().is_some_and(|file| !file.command.is_empty()) && test.maelstrom().is_none();
+    let has_wrapper = !stage.system.spec().command.is_empty() && test.maelstrom().is_none();
     let watcher = has_wrapper.then(|| cluster.watch_closely()).transpose()?;
     let test = stage.execute().await;
     drop(watcher);

@@ -23,6 +23,7 @@ use crate::cluster::supervisor;
 use crate::cluster::view::ask;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
+use splitbrain_systems::TestedSystem;
 
 const POLL: Duration = Duration::from_millis(20);
 /// The time limit of one attempt to prepare the cluster. The servers of a system file may have to create much more.
@@ -33,9 +34,9 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(15);
 /// The output of the set-up commands, in the run's directory.
 const LOG: &str = "after-start.log";
 
-impl Stage<'_> {
+impl Stage {
     /// Forms the cluster. Returns `false` if a node crashed or a signal came first.
-    pub(super) async fn form(&mut self, system: &dyn System) -> Result<bool> {
+    pub(super) async fn form(&mut self, system: &TestedSystem) -> Result<bool> {
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let set_up = SetUp {
             cluster: &self.cluster,
@@ -63,7 +64,7 @@ impl Stage<'_> {
 
 struct SetUp<'a> {
     cluster: &'a Cluster,
-    system: &'a dyn System,
+    system: &'a TestedSystem,
     /// The time limit of each step.
     limit: Duration,
     /// Why the latest attempt failed. A mistake in the system file looks like a slow start, so this is shown early.
@@ -76,10 +77,11 @@ impl SetUp<'_> {
     }
 
     async fn run(&self, test: &Test) -> Result<()> {
-        let options: Vec<_> = test.options.clone().into_iter().collect();
-        let file = self.system.spec();
+        let options: Vec<_> = test.settings.clone().into_iter().collect();
         if let Some(command) =
-            file.and_then(|file| file.after_start_command(self.cluster.addrs(), test.seed, &options))
+            self.system
+                .spec()
+                .after_start_command(self.cluster.addrs(), test.seed, &options)
         {
             self.wait_until_listening().await?;
             let words = [command.get_program()].into_iter().chain(command.get_args());
@@ -103,7 +105,7 @@ impl SetUp<'_> {
         }
         self.prepare(
             self.system.name(),
-            self.cluster.driver(),
+            &**self.cluster.driver(),
             self.cluster.initial_members(),
         )
         .await
@@ -128,7 +130,7 @@ impl SetUp<'_> {
         for task in &group.set_up {
             self.execute("set-up", task, self.cluster.directory()).await?;
         }
-        if let Some(driver) = group.driver {
+        if let Some(driver) = group.driver.as_deref() {
             self.prepare(&group.name, driver, &group.addrs).await?;
             self.wait_for_roles(group, driver).await?;
         }

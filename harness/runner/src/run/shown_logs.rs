@@ -10,7 +10,8 @@ use std::time::Duration;
 use splitbrain_node::maelstrom::journal::{Record, Step};
 
 use crate::cluster::maelstrom::journal;
-use crate::config::test_file::{ShownLogs, Test};
+use crate::config::options::ShownLogs;
+use crate::config::test_file::Test;
 use crate::output;
 use crate::store::RunDirectory;
 
@@ -61,7 +62,7 @@ fn describe(record: &Record<'_>, shown: ShownLogs) -> Option<String> {
 
 /// Shows the logs that `test` asks for while `work` runs, and then the rest of them.
 pub(super) fn show_during<T>(test: &Test, folder: &RunDirectory, work: impl FnOnce() -> T) -> T {
-    let (shown, mut tails) = (test.shown_logs, Vec::new());
+    let (shown, mut tails) = (test.options.shown_logs, Vec::new());
     for node in test.all_nodes() {
         let tail = |path, node| Tail {
             path,

@@ -20,25 +20,25 @@ const POLL: Duration = Duration::from_millis(20);
 #[async_trait(?Send)]
 pub(super) trait Source {
     /// Does what must precede the load. Returns whether the load is to begin.
-    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool>;
+    async fn prepare(&mut self, stage: &mut Stage) -> Result<bool>;
 
-    fn start(&mut self, stage: &Stage<'_>, load: &Arc<Load>);
+    fn start(&mut self, stage: &Stage, load: &Arc<Load>);
 
     /// Whether it has found something that ends the run.
-    fn poll(&mut self, stage: &Stage<'_>) -> Result<bool>;
+    fn poll(&mut self, stage: &Stage) -> Result<bool>;
 
     /// Waits for the operations in progress, unless [`verify`](Self::verify) ends them.
-    async fn stop(&mut self, _stage: &mut Stage<'_>) -> Result<()> {
+    async fn stop(&mut self, _stage: &mut Stage) -> Result<()> {
         Ok(())
     }
 
     /// Examines the final state of the cluster.
-    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()>;
+    async fn verify(&mut self, stage: &mut Stage, ending: &Ending<'_>) -> Result<()>;
 }
 
 pub(super) type Sources = Vec<Box<dyn Source>>;
 
-impl Stage<'_> {
+impl Stage {
     pub(super) fn sources(&self) -> Sources {
         let mut sources = Sources::new();
         if self.suite.is_some() {
@@ -77,22 +77,23 @@ struct TestCommands;
 
 #[async_trait(?Send)]
 impl Source for TestCommands {
-    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool> {
+    async fn prepare(&mut self, stage: &mut Stage) -> Result<bool> {
         let has_run = stage.suite_step(Step::First, "the first test commands").await?;
         Ok(has_run && !stage.suite.as_ref().is_some_and(Suite::has_violation))
     }
 
-    fn start(&mut self, stage: &Stage<'_>, _load: &Arc<Load>) {
+    fn start(&mut self, stage: &Stage, _load: &Arc<Load>) {
         stage.suite.iter().for_each(|suite| suite.order(Step::Load));
     }
 
-    fn poll(&mut self, stage: &Stage<'_>) -> Result<bool> {
-        let ends =
-            |suite: &Suite| suite.error().is_some() || stage.test.stop_on_violation && suite.has_violation();
+    fn poll(&mut self, stage: &Stage) -> Result<bool> {
+        let ends = |suite: &Suite| {
+            suite.error().is_some() || stage.test.stops_on_violation() && suite.has_violation()
+        };
         Ok(stage.suite.as_ref().is_some_and(ends))
     }
 
-    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()> {
+    async fn verify(&mut self, stage: &mut Stage, ending: &Ending<'_>) -> Result<()> {
         // A cluster that has not recovered is what these commands are meant to find.
         if ending.needs_evidence() && stage.journal.facts().recovery.is_some() {
             stage.suite_step(Step::Last, "the last test commands").await?;
@@ -111,36 +112,36 @@ struct DriverClients {
 
 #[async_trait(?Send)]
 impl Source for DriverClients {
-    async fn prepare(&mut self, stage: &mut Stage<'_>) -> Result<bool> {
+    async fn prepare(&mut self, stage: &mut Stage) -> Result<bool> {
         Clients::start_programs(&stage.test, &stage.cluster, stage.scale.start_timeout() / 4).await;
         Ok(true)
     }
 
-    fn start(&mut self, stage: &Stage<'_>, load: &Arc<Load>) {
-        self.running = Some(Clients::start(&stage.test, stage.system, &stage.cluster, load));
+    fn start(&mut self, stage: &Stage, load: &Arc<Load>) {
+        self.running = Some(Clients::start(&stage.test, &stage.system, &stage.cluster, load));
     }
 
-    fn poll(&mut self, _stage: &Stage<'_>) -> Result<bool> {
+    fn poll(&mut self, _stage: &Stage) -> Result<bool> {
         self.running
             .iter_mut()
             .try_for_each(Clients::check)
             .map(|()| false)
     }
 
-    async fn stop(&mut self, stage: &mut Stage<'_>) -> Result<()> {
+    async fn stop(&mut self, stage: &mut Stage) -> Result<()> {
         stage.progress.phase("waiting for the last responses");
         let (clients, drained) = self.running.take().expect("they were started").drain().await;
         drained.map(|()| self.stopped = Some(clients))
     }
 
-    async fn verify(&mut self, stage: &mut Stage<'_>, ending: &Ending<'_>) -> Result<()> {
+    async fn verify(&mut self, stage: &mut Stage, ending: &Ending<'_>) -> Result<()> {
         let Some(mut clients) = self.stopped.take() else {
             return Ok(());
         };
         let (view, load, test) = (ending.view, ending.load, &stage.test);
         clients.retain(|client| !view.is_outside(client.node()));
         if ending.needs_evidence() && stage.journal.facts().recovery == Some(Recovery::default()) {
-            if test.read_cost.is_some() {
+            if test.options.read_cost.is_some() {
                 stage.progress.phase("measuring the cost of reads");
                 let mut interrupted = stage.interrupted.clone();
                 tokio::select! {

@@ -19,13 +19,14 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::recording::{Event, Symptoms};
 use crate::suite::Step;
+use splitbrain_systems::TestedSystem;
 
 /// The least time limit of the status request that explains a failed start.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A server may reject a driver while it starts, as before it has created its accounts, but not for longer than this.
 pub(super) const REJECTION_LIMIT: Duration = Duration::from_secs(10);
 
-impl Stage<'_> {
+impl Stage {
     /// Starts the nodes and waits until they can serve. Returns `false` if a node crashed or a signal came first.
     pub(super) async fn start(&mut self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Result<bool> {
         self.launch(watchers).await?;
@@ -58,7 +59,7 @@ impl Stage<'_> {
 
     /// Starts the processes.
     pub(super) async fn launch(&mut self, watchers: &mut JoinSet<()>) -> Result<()> {
-        let nodes = output::plural(self.test.nodes.len() as u64, "node");
+        let nodes = output::plural(self.test.cluster.nodes.len() as u64, "node");
         let verb = self.cluster.kind.starting;
         self.progress
             .phase(&format!("{verb} {nodes} of {}", self.test.system));
@@ -72,8 +73,8 @@ impl Stage<'_> {
         view: &Arc<View>,
         watchers: &mut JoinSet<()>,
     ) -> Result<bool> {
-        let system = self.system;
-        if !self.form(system).await? || !self.suite_step(Step::SetUp, "the setup signal").await? {
+        let system = &self.system.clone();
+        if !self.form(&system).await? || !self.suite_step(Step::SetUp, "the setup signal").await? {
             return Ok(false);
         }
         for at in self.cluster.addrs() {
@@ -87,7 +88,7 @@ impl Stage<'_> {
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(SILENT_WAIT));
         let cluster = Arc::clone(&self.cluster);
-        let members = self.test.nodes.len();
+        let members = self.test.cluster.nodes.len();
         let ready = async {
             view.ready().await;
             // The first node of many systems leads at once, but none can replace it before the others have joined.
@@ -132,7 +133,7 @@ impl Stage<'_> {
             let index = node.index() - roles.nodes[0].index();
             spawn(Watched {
                 at: group.addrs[index],
-                driver: group.driver,
+                driver: group.driver.clone(),
                 view: Arc::clone(&roles.view),
                 index,
                 journal: Some(Arc::clone(&self.journal)),
@@ -140,7 +141,10 @@ impl Stage<'_> {
         }
         spawn(Watched {
             at,
-            driver: cluster.with_clients().contains(&at).then(|| cluster.driver()),
+            driver: cluster
+                .with_clients()
+                .contains(&at)
+                .then(|| cluster.driver().clone()),
             view: Arc::clone(view),
             index: node.index(),
             journal: group.is_none().then(|| Arc::clone(&self.journal)),
@@ -168,7 +172,7 @@ impl Stage<'_> {
 
     /// Why the cluster did not become ready, with each node's response to a status request.
     async fn unready(&self, view: &View) -> Failure {
-        let (system, has_leader) = (self.system, view.has_leader);
+        let (system, has_leader) = (self.system.clone(), view.has_leader);
         let what = match (has_leader, view.is_lost()) {
             (true, true) => "no node became leader",
             (true, false) => "not all nodes followed one leader",
@@ -186,9 +190,9 @@ impl Stage<'_> {
         if self.cluster.kind.is_sandboxed {
             problem += ". Check the last log lines for the cause";
         }
-        problem += &format!(". {}", more_time(system));
-        problem += &driver_advice(system, &self.cluster);
-        if has_leader && system.spec().is_some() {
+        problem += &format!(". {}", more_time(&system));
+        problem += &driver_advice(&system, &self.cluster);
+        if has_leader && system.spec().has_file() {
             problem +=
                 "; set `leader = false` only if every node accepts writes and replicates them to the others";
         }
@@ -204,7 +208,8 @@ pub(super) async fn statuses(
     let (mut asked, driver) = (JoinSet::new(), cluster.driver());
     for at in cluster.initial_members().iter().copied() {
         let (has_leader, limit) = (view.has_leader, STATUS_TIMEOUT.max(view.status_timeout(&at)));
-        asked.spawn(async move { (at.id, ask(driver, has_leader, at, limit).await) });
+        let driver = driver.clone();
+        asked.spawn(async move { (at.id, ask(&*driver, has_leader, at, limit).await) });
     }
     let mut statuses = asked.join_all().await;
     statuses.sort_by_key(|(id, _)| *id);
@@ -212,16 +217,16 @@ pub(super) async fn statuses(
 }
 
 /// How to raise the start-up timeout.
-pub(super) fn more_time(system: &dyn System) -> &'static str {
-    match system.spec() {
-        Some(_) => "If the system needs more time, set `start-timeout` in its file",
-        None => "If the system needs more time, give --failover-time: the timeout is six times that",
+pub(super) fn more_time(system: &TestedSystem) -> &'static str {
+    match system.spec().has_file() {
+        true => "If the system needs more time, set `start-timeout` in its file",
+        false => "If the system needs more time, give --failover-time: the timeout is six times that",
     }
 }
 
 /// The advice to check the driver, as a clause, if the system's file selects one.
-pub(super) fn driver_advice(system: &dyn System, cluster: &Cluster) -> String {
-    let client = system.spec().and_then(|spec| spec.client.as_ref());
+pub(super) fn driver_advice(system: &TestedSystem, cluster: &Cluster) -> String {
+    let client = system.spec().client.as_ref();
     let advice = client.map(|client| (cluster.kind.driver_advice)(client.driver()));
     advice.map_or_else(String::new, |advice| format!("; {advice}"))
 }

@@ -17,9 +17,11 @@ use splitbrain_reports::results::RunVerdict;
 use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::cluster::clocks::CLOCKS;
+use crate::config::options::ShownLogs;
 use crate::config::profile::Profile;
+use crate::config::registry::Registry;
 use crate::config::secrets::Secrets;
-use crate::config::test_file::{ShownLogs, Test};
+use crate::config::test_file::Test;
 use crate::config::{Speed, rerun};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -50,7 +52,7 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             faster_run: faster_run.as_ref(),
             ..reporting
         };
-        let test = at_speed(test, speed);
+        let test = test.at_speed(Speed::Times(speed));
         if speed == 1 && !test.skews_virtual_clocks() {
             return match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
                 Entered::Finished(code) => Ok(code),
@@ -103,19 +105,10 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
     }
 }
 
-fn at_speed(test: &Test, speed: u32) -> Test {
-    let mut test = test.clone();
-    if test.speed != Speed::Times(speed) {
-        test.speed = Speed::Times(speed);
-        test.command = rerun::command(&test, test.has_all_read_modes);
-    }
-    test
-}
-
 /// Executes this program again, on the virtual clock. It returns only on failure.
 fn hand_over(test: &Test, folder: &RunDirectory, faster_run: Option<FasterRun>) -> Failure {
     let handover = serde_json::to_string(&Handover {
-        shown_logs: test.shown_logs,
+        shown_logs: test.options.shown_logs,
         images: image::resolved(),
         faster_run,
     })
@@ -138,7 +131,7 @@ fn hand_over(test: &Test, folder: &RunDirectory, faster_run: Option<FasterRun>) 
 ///
 /// # Errors
 /// [`Failure::Usage`] if a run did not start this process, and otherwise as [`run`](super::run).
-pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
+pub fn resume(handover: &str, directory: &Path, registry: &Registry) -> Result<Exit> {
     let handover = serde_json::from_str(handover)
         .ok()
         .filter(|_| splitbrain_clock::is_virtual());
@@ -158,10 +151,10 @@ pub fn resume(handover: &str, directory: &Path) -> Result<Exit> {
     let folder = RunDirectory::open(directory)?;
     let secrets =
         take_secrets().map_err(|error| crate::failure::host("reading the run's secrets", &error))?;
-    let mut test = Test::read(&folder.test_json())?
+    let test = Test::read(&folder.test_json(), registry)?
         .with_secrets(secrets)
+        .showing(shown_logs)
         .with_program()?;
-    test.shown_logs = shown_logs;
     inside(&test, &folder, faster_run.as_ref(), None)
 }
 

@@ -26,7 +26,7 @@ const ORIGIN: &str = ".restored-from";
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(test: &Test, run: &RunDirectory) -> Result<()> {
-    if test.spec().is_none() {
+    if !test.spec().has_file() {
         return Ok(());
     }
     let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
@@ -62,13 +62,13 @@ pub fn stored(run: &RunDirectory, secrets: &Secrets) -> Option<Vec<StoredFile>> 
 /// The files as they are now, without their secrets.
 #[must_use]
 pub fn collect(test: &Test) -> Vec<StoredFile> {
-    let own = test.spec().filter(|own| own.path().is_some());
-    let files = own.map(|own| referenced_files::collect(own, &Vec::from_iter(test.options.clone())));
+    let own = Some(test.spec()).filter(|own| own.path().is_some());
+    let files = own.map(|own| referenced_files::collect(own, &Vec::from_iter(test.settings.clone())));
     masked(files.unwrap_or_default(), test.secrets())
 }
 
 fn named(spec: &SystemSpec, test: &Test) -> Vec<PathBuf> {
-    referenced_files::named(spec, &Vec::from_iter(test.options.clone()))
+    referenced_files::named(spec, &Vec::from_iter(test.settings.clone()))
 }
 
 /// The error in the configuration that explains why these nodes exited before the load, if there is one.
@@ -80,7 +80,7 @@ pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
             path.display()
         ));
     }
-    let original = fs::read_to_string(test.spec()?.folder.join(ORIGIN)).ok()?;
+    let original = fs::read_to_string(test.spec().folder.join(ORIGIN)).ok()?;
     let exit = exits.first().filter(|_| !original.is_empty())?;
     let line = exit.last_lines.last().map(|line| format!(" (`{}`)", line.trim()));
     Some(format!(
@@ -95,9 +95,12 @@ pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
 /// container are not those of the host.
 fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
     const ERRORS: [&str; 4] = ["no such file", "not found", "cannot find", "unable to access"];
-    let spec = test.spec().filter(|spec| !spec.has_containers())?;
+    let spec = Some(test.spec()).filter(|spec| !spec.has_containers())?;
     let commands = spec.processes.iter().map(|it| &it.command).chain([&spec.command]);
-    let words = commands.flatten().chain(test.options.values()).map(PathBuf::from);
+    let words = commands
+        .flatten()
+        .chain(test.settings.values())
+        .map(PathBuf::from);
     let named = named(spec, test).into_iter().map(|path| spec.folder.join(path));
     let errors = output
         .iter()
@@ -121,7 +124,7 @@ fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
 /// [`Failure::Usage`] if the value of a secret is missing.
 pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()> {
-    let (Some(mut spec), Some(files)) = (test.spec().cloned(), stored(run, test.secrets())) else {
+    let (mut spec, Some(files)) = (test.spec().clone(), stored(run, test.secrets())) else {
         return test.secret_values("").map(drop);
     };
     // The other files are only mentioned by these, and may be unnecessary.
@@ -192,7 +195,7 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
     if let Some(workload) = spec.workload_file() {
         crate::output::note(&format!("note: the workload is {}", workload.display()));
     }
-    test.spec = Some(Box::new(spec));
+    *test = test.with_spec(spec);
     Ok(())
 }
 
@@ -244,18 +247,19 @@ fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
 /// If it cannot be written.
 pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
     // A system of the catalog keeps its name, by which commands and failure signatures refer to it.
-    if let Some(mut spec) = test.spec().filter(|spec| spec.path().is_some()).cloned() {
+    if let Some(mut spec) = Some(test.spec()).filter(|spec| spec.path().is_some()).cloned() {
         let path = folder.join("system.toml");
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
         RunDirectory::write(&path, spec.to_toml().as_bytes())?;
         spec.file = path;
-        test.spec = Some(Box::new(spec));
+        *test = test.with_spec(spec);
     }
     Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use splitbrain_drivers::template::Variables;
 
     use super::*;
@@ -272,7 +276,7 @@ mod tests {
         fs::write(dir.path().join("system.toml"), system).unwrap();
         fs::write(dir.path().join("node.sh"), format!("login {secret}")).unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
         fs::write(run.nemesis(), "").unwrap();
         store(&test, &run).unwrap();
@@ -309,7 +313,8 @@ mod tests {
             "splitbrain run --system {}/system.toml --option config=b.conf",
             dir.path().display()
         );
-        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+        let files =
+            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
         let found: Vec<_> = (files.iter())
             .map(|file| (file.path.to_str().unwrap(), file.text.is_some()))
             .collect();
@@ -325,14 +330,14 @@ mod tests {
         fs::write(dir.path().join("system.toml"), system).unwrap();
         fs::write(dir.path().join("bin/node.sh"), "#!/bin/sh\necho stored").unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
         store(&test, &run).unwrap();
         let directory = || {
             let mut test = test.clone();
-            restore(&mut test, &run, run.path()).map(|()| test.spec().unwrap().folder.clone())
+            restore(&mut test, &run, run.path()).map(|()| test.spec().folder.clone())
         };
-        assert_eq!(directory().unwrap(), test.spec().unwrap().folder);
+        assert_eq!(directory().unwrap(), test.spec().folder);
         fs::remove_file(dir.path().join("bin/node.sh")).unwrap();
         let script = directory().unwrap().join("bin/node.sh");
         assert_eq!(
@@ -357,7 +362,7 @@ mod tests {
         fs::write(run.path().join(STORED), files.to_string()).unwrap();
         let mut restored = test.clone();
         restore(&mut restored, &run, run.path()).unwrap();
-        let server = restored.spec().unwrap().folder.join("server");
+        let server = restored.spec().folder.join("server");
         assert!(!server.exists());
         let error = format!("sh: 1: {}: not found", server.display());
         assert_eq!(missing(&restored, &[&error]), Some(server));
@@ -382,7 +387,8 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+        let files =
+            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
         assert_eq!(
             Vec::from_iter(files.iter().map(|it| &it.path)),
             [
@@ -408,7 +414,8 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let files = collect(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+        let files =
+            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
         let has_text: Vec<bool> = files.iter().map(|file| file.text.is_some()).collect();
         assert_eq!(has_text, [true, true, false]);
     }

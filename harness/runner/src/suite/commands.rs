@@ -236,7 +236,7 @@ impl<'a> Executor<'a> {
 
 /// Whether a fault acted on the processes or the disk of a node within this time. A command must tolerate network faults.
 fn disturbs(fault: &FaultRecord, node: Node, start_ns: u64, end_ns: u64) -> bool {
-    let is_network = FaultKind::all()
+    let is_network = FaultKind::ALL
         .into_iter()
         .any(|kind| kind.name() == fault.kind && kind.strikes_the_network());
     !is_network

@@ -16,11 +16,12 @@ use crate::config::{self, catalog};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
-use crate::test_file::{ShownLogs, node_names};
+use crate::test_file::node_names;
 use crate::units::{Span, SpanRange};
 use crate::workload::Weights;
 use crate::{output, run};
 use args::TestArgs;
+use splitbrain_runner::config::registry::Registry;
 
 /// Tells a child process which of several runs it performs.
 const RUN_VARIABLE: &str = "SPLITBRAIN_MAELSTROM_RUN";
@@ -49,9 +50,9 @@ pub(super) enum MaelstromCommand {
     Node(Box<MaelstromArgs>),
 }
 
-pub(super) fn maelstrom(command: &MaelstromCommand) -> Result<ExitCode> {
+pub(super) fn maelstrom(command: &MaelstromCommand, registry: &Registry) -> Result<ExitCode> {
     match command {
-        MaelstromCommand::Test(args) => test(args),
+        MaelstromCommand::Test(args) => test(args, registry),
         MaelstromCommand::Serve(args) => serve(args).map(ExitCode::from),
         MaelstromCommand::Node(args) => Ok(splitbrain_node::maelstrom::main(args)),
     }
@@ -70,22 +71,21 @@ pub(super) fn advise_on_unknown_option(error: &mut clap::Error) {
     }
 }
 
-fn test(args: &TestArgs) -> Result<ExitCode> {
+fn test(args: &TestArgs, registry: &Registry) -> Result<ExitCode> {
     let index = std::env::var(RUN_VARIABLE)
         .ok()
         .and_then(|index| index.parse::<u64>().ok());
     if args.test_count > 1 && index.is_none() {
         return repeat(args.test_count);
     }
-    let mut options = options(args)?;
+    let mut options = options(args, registry)?;
     options.seed = args.seed.map(|seed| seed.wrapping_add(index.unwrap_or(0)));
-    let mut test = config::configure(options)?;
-    test.shown_logs = ShownLogs {
+    options.shown_logs = config::options::ShownLogs {
         stderr: args.log_stderr,
         sent: args.log_net_send,
         received: args.log_net_recv,
     };
-    run::run(&test, args.json, None)
+    run::run(&config::configure(options, registry)?, args.json, None)
 }
 
 /// Executes this command line `count` times, or until a run does not pass. A process can enter only one sandbox.
@@ -107,9 +107,9 @@ fn repeat(count: u32) -> Result<ExitCode> {
     Ok(Exit::Pass.into())
 }
 
-fn options(args: &TestArgs) -> Result<TestOptions> {
+fn options(args: &TestArgs, registry: &Registry) -> Result<TestOptions> {
     let (nodes, first_node) = nodes(args)?;
-    let workload = catalog::workload(&args.workload)?;
+    let workload = registry.workload(&args.workload)?;
     let model = workload.ops.map(|ops| ops.model);
     let (keys, ops_per_key, mix) = match model {
         None => {
@@ -145,7 +145,7 @@ fn options(args: &TestArgs) -> Result<TestOptions> {
         true => Some(level(&args.consistency_models)?.name()),
         false => None,
     };
-    let file = system_file::write(args, (nodes, first_node), claim)?;
+    let file = system_file::write(args, (nodes, first_node), claim, registry)?;
     Ok(TestOptions {
         system: Some(file.to_string_lossy().into_owned()),
         name: file

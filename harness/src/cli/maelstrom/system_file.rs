@@ -15,6 +15,7 @@ use crate::failure::{Failure, Result};
 use crate::store::{self, RunDirectory};
 use crate::units::Span;
 use crate::workload::mix_seed;
+use splitbrain_runner::config::registry::Registry;
 
 /// Clients wait for at least this many message latencies.
 const LATENCIES_PER_TIMEOUT: u64 = 10;
@@ -53,7 +54,7 @@ fn program(bin: &Path) -> Result<(PathBuf, bool)> {
 }
 
 /// The name of the system: that of the program's file, as far as a system's name allows.
-fn name(program: &Path) -> String {
+fn name(program: &Path, registry: &Registry) -> String {
     let stem = program
         .file_stem()
         .unwrap_or_default()
@@ -66,7 +67,7 @@ fn name(program: &Path) -> String {
     // `raft`, for example, is a built-in system.
     match words.join("-") {
         name if name.is_empty() => "program".to_owned(),
-        name if catalog::system(&name).is_ok() => name + "-program",
+        name if registry.system(&name).is_ok() => name + "-program",
         name => name,
     }
 }
@@ -76,6 +77,7 @@ pub(super) fn write(
     args: &TestArgs,
     (nodes, first_node): (u16, u16),
     claim: Option<&str>,
+    registry: &Registry,
 ) -> Result<PathBuf> {
     let (program, needs_shell) = program(&args.bin)?;
     let (Some(dir), Some(file)) = (
@@ -105,7 +107,7 @@ pub(super) fn write(
     }
     let op_timeout = MAELSTROM_OP_TIMEOUT.max(Span::millis(LATENCIES_PER_TIMEOUT * u64::from(args.latency)));
     let file: SystemSpec = serde_json::from_value(json!({
-        "name": name(&program),
+        "name": name(&program, registry),
         "summary": "A Maelstrom program",
         "protocol": "maelstrom",
         "folder": dir,

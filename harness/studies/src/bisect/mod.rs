@@ -30,6 +30,7 @@ use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
 use crate::{output, repro};
+use splitbrain_runner::config::registry::Registry;
 
 /// The name of a bisection and of its runs in a store.
 const NAME: &str = "bisect";
@@ -71,28 +72,28 @@ pub struct BisectOptions {
 ///
 /// # Errors
 /// If the run has no bug, a revision is unknown, or no worktree can be created. Later failures are part of the report.
-pub fn bisect(options: &BisectOptions) -> Result<Exit> {
+pub fn bisect(options: &BisectOptions, registry: &Registry) -> Result<Exit> {
     if options.runs == 0 || options.budget.is_some_and(|budget| budget.0.is_zero()) {
         return Err(Failure::Usage(
             "--runs and --budget must be more than 0".to_owned(),
         ));
     }
     let run = RunDirectory::open(&options.run)?;
-    let found = choose_bug(&stored::completed(&run)?, options.bug.as_deref())?;
+    let found = choose_bug(&stored::completed(&run, registry)?, options.bug.as_deref())?;
     let bug = Bug::new(&found);
-    let stored = Test::read(&run.test_json())?;
+    let stored = splitbrain_runner::read_plan(&run, registry)?;
     check_system(&stored)?;
     stored.secret_values("")?;
     let repository = Repository::find()?;
     let [good, bad] = repository.resolve(&options.good, &options.bad)?;
     let store = options.store.as_deref().unwrap_or(run.path());
     let directory = new_entry(store, NAME, &Utc::now().compact(), stored.seed)?;
-    let mut test = repro::replay(&run, &directory)?;
-    (test.store, test.name) = (directory.join("runs"), NAME.to_owned());
+    let (test, mut again) = repro::replay(&run, &directory, registry)?;
+    (again.store, again.name) = (Some(directory.join(tester::RUNS)), Some(NAME.to_owned()));
 
     let executor = Batches::new(options.budget.map(|budget| budget.0))?;
     let worktree = Worktree::create(&repository, &bad)?;
-    relocate::relocate(&mut test, &repository, &bad, &worktree.path)?;
+    relocate::relocate(&test, &mut again, &repository, &bad, &worktree.path)?;
     let width = output::width_to_read();
     output::note(output::paragraph(&format!("bisecting: {}", bug.title()), 0, width).trim_end());
     let mut tester = Tester {
@@ -101,7 +102,7 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
         repository: &repository,
         directory: &directory,
         build_command: &options.build,
-        test,
+        options: again,
         bug,
         good: &good,
         bad: &bad,
@@ -130,10 +131,8 @@ pub fn bisect(options: &BisectOptions) -> Result<Exit> {
 /// Rejects the systems that a build command cannot replace.
 fn check_system(test: &Test) -> Result<()> {
     let problem = match test.spec() {
-        Some(spec) if spec.is_external() => {
-            "is an existing cluster; give a run whose nodes Splitbrain starts"
-        }
-        None if test.system()?.is_bundled() => {
+        spec if spec.is_external() => "is an existing cluster; give a run whose nodes Splitbrain starts",
+        _ if test.system()?.is_bundled() => {
             "is a part of this program, which --build does not replace; use `git bisect run` with `repro` instead"
         }
         _ => return Ok(()),

@@ -5,6 +5,7 @@ use std::path::Path;
 use toml::Value;
 
 use super::git::Repository;
+use crate::config::options::TestOptions;
 use crate::failure::Result;
 use crate::output;
 use crate::store::RunDirectory;
@@ -54,8 +55,14 @@ impl Relocation {
 }
 
 /// Relocates the options of a test, and rewrites its system file, which must be a copy.
-pub(super) fn relocate(test: &mut Test, repository: &Repository, bad: &str, worktree: &Path) -> Result<()> {
-    let spec = test.spec.as_deref().filter(|spec| spec.path().is_some());
+pub(super) fn relocate(
+    test: &Test,
+    options: &mut TestOptions,
+    repository: &Repository,
+    bad: &str,
+    worktree: &Path,
+) -> Result<()> {
+    let spec = Some(test.spec()).filter(|spec| spec.path().is_some());
     let mut root = repository.root.as_path();
     if let Some(directory) = spec
         .map(|spec| &spec.folder)
@@ -71,7 +78,7 @@ pub(super) fn relocate(test: &mut Test, repository: &Repository, bad: &str, work
         ));
     }
     let relocation = Relocation::new(root, worktree);
-    for text in test.options.values_mut().chain(&mut test.upgrade_to) {
+    for text in options.option.iter_mut().chain(&mut options.upgrade_to) {
         *text = relocation.text(text);
     }
     let Some(spec) = spec else { return Ok(()) };

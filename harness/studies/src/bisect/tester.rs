@@ -17,6 +17,7 @@ use super::relocate::Relocation;
 use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
 use crate::bugs::{Occurrence, Replay, Symptom};
+use crate::config::options::TestOptions;
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
@@ -27,6 +28,9 @@ use crate::test_file::Test;
 
 /// How often a build is checked for a signal and for the end of the budget.
 const POLL: Duration = Duration::from_millis(100);
+
+/// The store of the runs, in the directory of a bisection.
+pub(super) const RUNS: &str = "runs";
 
 /// What ends a bisection early.
 pub(super) enum Stop {
@@ -80,7 +84,7 @@ pub(super) struct Tester<'a> {
     pub(super) repository: &'a Repository,
     pub(super) directory: &'a Path,
     pub(super) build_command: &'a str,
-    pub(super) test: Test,
+    pub(super) options: TestOptions,
     pub(super) bug: Bug,
     /// The commit of `--good`.
     pub(super) good: &'a str,
@@ -144,7 +148,7 @@ impl Tester<'_> {
     }
 
     fn run_command(&self, commit: &str) -> Result<Command, Failure> {
-        let mut command = test_command(&self.test)?;
+        let mut command = test_command(&self.options)?;
         let directory = self.worktree.path.join(&self.repository.prefix);
         confine(
             &mut command,
@@ -199,7 +203,7 @@ impl Tester<'_> {
         let kept = kept
             .chain(other_bugs.iter().map(|it| &*it.run))
             .chain(merged.runs());
-        retention::prune(&self.test.store, &Vec::from_iter(kept));
+        retention::prune(&self.directory.join(RUNS), &Vec::from_iter(kept));
     }
 }
 

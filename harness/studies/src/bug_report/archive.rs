@@ -12,6 +12,7 @@ use crate::failure::{Failure, Result};
 use crate::store::RunDirectory;
 use crate::store::secrets::UNMASKED;
 use crate::system_files::{self, STORED};
+use splitbrain_runner::config::registry::Registry;
 
 /// The name of the archive, and of the directory in it.
 pub(super) const NAME: &str = "bug-report";
@@ -47,8 +48,8 @@ fn has_secret(content: impl BufRead) -> io::Result<bool> {
 }
 
 /// The files of the configuration, which are masked again because an earlier release may have stored them.
-fn configuration(run: &RunDirectory) -> Result<Vec<(&'static str, String)>> {
-    let test = super::masked_test(run)?;
+fn configuration(run: &RunDirectory, registry: &Registry) -> Result<Vec<(&'static str, String)>> {
+    let test = super::masked_test(run, registry)?;
     let scripts = system_files::stored(run, test.secrets());
     let scripts = scripts.map(|it| {
         (
@@ -82,7 +83,7 @@ fn pack(run: &Path, files: &[PathBuf], texts: &[(&str, String)], to: &Path) -> i
 ///
 /// # Errors
 /// If a secret was not masked, or a file cannot be read or written. No archive exists then.
-pub fn write(run: &RunDirectory) -> Result<PathBuf> {
+pub fn write(run: &RunDirectory, registry: &Registry) -> Result<PathBuf> {
     let (partial, path) = (
         run.path().join(format!("{NAME}.tar.part")),
         run.path().join(format!("{NAME}.tar.gz")),
@@ -98,7 +99,7 @@ pub fn write(run: &RunDirectory) -> Result<PathBuf> {
             "the run did not finish masking its secrets; repeat it with `splitbrain repro`, and report the new run",
         ));
     }
-    let texts = configuration(run)?;
+    let texts = configuration(run, registry)?;
     let mut files = files(run.path(), Path::new("")).map_err(unreadable)?;
     files.retain(|file| texts.iter().all(|(name, _)| file != Path::new(name)));
     let check = |name: &Path, content: &mut dyn BufRead| match has_secret(content).map_err(unreadable)? {
@@ -137,9 +138,9 @@ mod tests {
         let text = "name = 'a'\ncommand = ['serve', '--token=damson-1']\nread-mode = [{ name = 'any' }]";
         fs::write(&system, text).unwrap();
         let line = format!("splitbrain run --system {}", system.display());
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         // Earlier releases stored the secret.
-        fs::write(run.test_json(), serde_json::to_string(&test).unwrap()).unwrap();
+        fs::write(run.test_json(), serde_json::to_string(&*test).unwrap()).unwrap();
         for file in [
             "logs/n1/stdout.jsonl",
             "nodes/n1/data/password",
@@ -150,9 +151,9 @@ mod tests {
         }
         std::os::unix::fs::symlink("nodes/n1/data/password", run.path().join("link")).unwrap();
         std::os::unix::net::UnixListener::bind(run.path().join("socket")).unwrap();
-        write(&run).unwrap();
+        write(&run, &Registry::default()).unwrap();
         let mut archive = tar::Archive::new(flate2::read::GzDecoder::new(
-            File::open(write(&run).unwrap()).unwrap(),
+            File::open(write(&run, &Registry::default()).unwrap()).unwrap(),
         ));
         let names = Vec::from_iter(
             archive
@@ -175,7 +176,13 @@ mod tests {
             (UNMASKED, "", "did not finish masking"),
         ] {
             fs::write(run.path().join(file), text).unwrap();
-            assert!(write(&run).unwrap_err().to_string().contains(problem), "{text}");
+            assert!(
+                write(&run, &Registry::default())
+                    .unwrap_err()
+                    .to_string()
+                    .contains(problem),
+                "{text}"
+            );
             assert!(!run.path().join("bug-report.tar.gz").exists());
         }
     }

@@ -30,6 +30,7 @@ use crate::system_files::{self, StoredFile};
 use crate::test_file::Test;
 use crate::workload::ops::OWN_RULE;
 use reproduction::{files, portable_upgrade, steps, without_directory};
+use splitbrain_runner::config::registry::Registry;
 
 const NS_PER_S: f64 = 1e9;
 /// Faults that ended at most this long before the counterexample may be related to it.
@@ -53,8 +54,8 @@ struct Extras {
 }
 
 /// The test of a run without secrets, also if an earlier release has stored them.
-fn masked_test(directory: &RunDirectory) -> Result<Test> {
-    let mut test = Test::read(&directory.test_json())?;
+fn masked_test(directory: &RunDirectory, registry: &Registry) -> Result<Test> {
+    let mut test = splitbrain_runner::read_plan(&directory, registry)?;
     // The values of its references are masked too, if this machine has them.
     drop(test.clone().unmasked());
     test.find_secrets();
@@ -65,8 +66,11 @@ fn masked_test(directory: &RunDirectory) -> Result<Test> {
 ///
 /// # Errors
 /// If the run has no violation, or its files cannot be read or written.
-pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
-    let (test, results) = (masked_test(directory)?, assess::stored::completed(directory)?);
+pub fn write(directory: &RunDirectory, registry: &Registry) -> Result<PathBuf> {
+    let (test, results) = (
+        masked_test(directory, registry)?,
+        assess::stored::completed(directory, registry)?,
+    );
     let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
     let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
     let claim = violated().find(|claim| Some(&claim.read_mode) == mode);
@@ -80,7 +84,7 @@ pub fn write(directory: &RunDirectory) -> Result<PathBuf> {
     let stored = system_files::stored(directory, test.secrets());
     // The explanation is derived from the other files.
     if !directory.cause().exists()
-        && let Err(failure) = redraw(directory, &results)
+        && let Err(failure) = redraw(directory, &results, registry)
     {
         output::note(&format!("note: the report has no sequence of events: {failure}"));
     }
@@ -232,7 +236,7 @@ fn expected_behavior(test: &Test, claim: &Claim) -> String {
         .and_then(|ops| ops.model.rule())
         .filter(|_| claim.claim == OWN_RULE)
     {
-        return format!("The invariant of the workload `{}`: {rule}.", test.workload);
+        return format!("The invariant of the workload `{}`: {rule}.", test.load.workload);
     }
     let model = Consistency::ALL
         .into_iter()
@@ -322,13 +326,16 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: 
 fn environment(test: &Test, results: &RunResults) -> String {
     let system = test.system().ok();
     let printed = results.build.as_ref().and_then(|it| it.version.as_ref());
-    let version = match (results.system_version.as_ref().or(printed), test.spec()) {
+    let version = match (
+        results.system_version.as_ref().or(printed),
+        test.spec().has_file(),
+    ) {
         (Some(version), _) => markdown_text(version),
-        (None, Some(_)) => "not recorded (set `version-command` in the system file to record it)".to_owned(),
-        (None, None) if system.is_some_and(|system| system.is_bundled()) => {
+        (None, true) => "not recorded (set `version-command` in the system file to record it)".to_owned(),
+        (None, false) if system.is_some_and(|system| system.is_bundled()) => {
             format!("bundled with Splitbrain {}", test.splitbrain)
         }
-        (None, None) => "not reported by the server".to_owned(),
+        (None, false) => "not reported by the server".to_owned(),
     };
     let mut text = format!(
         "- System: {}\n- Version: {version}\n- Cluster: {}, each in its own network namespace on one Linux machine ({}, {} \
@@ -338,9 +345,9 @@ fn environment(test: &Test, results: &RunResults) -> String {
         markdown_text(&test.host.kernel),
         test.host.processors
     );
-    let chosen: Vec<(String, String)> = test.options.clone().into_iter().collect();
-    let mut settings = test.spec().map(|own| own.options.0.clone()).unwrap_or_default();
-    if test.spec().is_some() {
+    let chosen: Vec<(String, String)> = test.settings.clone().into_iter().collect();
+    let mut settings = test.spec().options.0.clone();
+    if test.spec().has_file() {
         settings.extend(chosen.iter().cloned());
         settings.retain(|_, value| !value.is_empty());
     }
@@ -367,8 +374,8 @@ fn environment(test: &Test, results: &RunResults) -> String {
     let _ = writeln!(
         text,
         "- Load: {} clients, workload `{}`, {} operations in {:.0} s",
-        test.concurrency,
-        test.workload,
+        test.load.concurrency,
+        test.load.workload,
         results.ops.ok + results.ops.fail + results.ops.info,
         results.load_seconds
     );
@@ -434,7 +441,7 @@ mod tests {
     fn a_report_is_self_contained() {
         let line =
             "splitbrain run --nodes 3 --seed 5 --store /home/me/secret --option binary=/bin/sh --system etcd";
-        let test = configure(TestOptions::from_command(line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
         let example = Counterexample {
             read_mode: "log".to_owned(),
             model: "linearizable".to_owned(),
@@ -538,8 +545,18 @@ mod tests {
 
     #[test]
     fn the_system_file_of_an_upgrade_is_requested() {
-        let mut test = configure(TestOptions::from_command("splitbrain run --seed 5").unwrap()).unwrap();
-        test.upgrade_to = Some("/home/me/next/system.toml".to_owned());
+        let test = configure(
+            TestOptions::from_command("splitbrain run --seed 5").unwrap(),
+            &Registry::default(),
+        )
+        .unwrap();
+        let test = crate::samples::edited(&test, |json| {
+            json["upgrade_to"] = "/home/me/next/system.toml".into();
+            json["arguments"]
+                .as_array_mut()
+                .unwrap()
+                .push("--upgrade-to=/home/me/next/system.toml".into());
+        });
         let text = steps(&test, &[]) + &environment(&test, &RunResults::default());
         for part in [
             "--upgrade-to upgrade/system.toml",

@@ -20,13 +20,13 @@ const SCHEDULE_FILE: &str = "schedule.toml";
 
 /// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
 fn has_own_file(test: &Test) -> bool {
-    test.spec().and_then(SystemSpec::path).is_some()
+    test.spec().path().is_some()
 }
 
 /// The command that reproduces the run, without the store and the directories of this machine.
 pub(super) fn steps(test: &Test, scripts: &[StoredFile]) -> String {
     let mut files = Vec::new();
-    let arguments = rerun::arguments(test, test.has_all_read_modes).into_iter();
+    let arguments = test.options.arguments().into_iter();
     let arguments: Vec<(&str, String)> = arguments
         .filter(|(flag, _)| *flag != "store")
         .map(|(flag, value)| match flag {
@@ -106,18 +106,17 @@ pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> 
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
-    let system = test
-        .spec()
+    let system = Some(test.spec())
         .filter(|_| has_own_file(test))
         .cloned()
         .map(|mut own| {
             (own.folder, own.file, own.secrets_from) = (PathBuf::new(), PathBuf::new(), None);
             toml(SYSTEM_FILE, own.to_toml())
         });
-    let schedule = (test.schedule_file.as_ref()).map(|_| {
+    let schedule = (test.options.schedule.as_ref()).map(|_| {
         toml(
             SCHEDULE_FILE,
-            schedule_file::to_toml(&test.schedule, &[], test.first_node()),
+            schedule_file::to_toml(&test.faults.schedule, &[], test.first_node()),
         )
     });
     let mut text = String::new();
@@ -148,6 +147,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn an_inline_private_key_is_requested_instead_of_quoted() {
@@ -157,7 +157,7 @@ mod tests {
             "name = 'mine'\ncommand = ['sh', '-----BEGIN PRIVATE KEY-----']\nread-mode = [{ name = 'any' }]";
         std::fs::write(&path, system).unwrap();
         let line = format!("splitbrain run --system {}", path.display());
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let text = steps(&test, &[]) + &files(&test.masked(), &[], true);
         assert!(
             text.contains("export SPLITBRAIN_SECRET_PRIVATE_KEY=VALUE\n") && !text.contains("BEGIN"),

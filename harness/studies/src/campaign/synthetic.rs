@@ -6,6 +6,7 @@ use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::record::{Circumstances, Judged, Record};
 use crate::campaign::tracking::signature::Signature;
+use splitbrain_runner::config::registry::Registry;
 
 /// A plan of so many units, half of them of a mutant.
 pub(super) fn plan(night: &str, units: u64) -> Plan {
@@ -14,7 +15,13 @@ pub(super) fn plan(night: &str, units: u64) -> Plan {
          nemeses = [[\"partition\"]]\nread-modes = [\"log\"]\ntime-limit = \"5s\"\nfirst-seed = 1\nrepeats = {}",
         units.div_ceil(2)
     );
-    Plan::make(&CampaignFile::parse(&text).unwrap(), night, None).unwrap()
+    Plan::make(
+        &CampaignFile::parse(&text).unwrap(),
+        night,
+        None,
+        &Registry::default(),
+    )
+    .unwrap()
 }
 
 /// The record of a unit with this verdict. A violation gets a signature with this name.

@@ -252,6 +252,7 @@ mod tests {
     use splitbrain_nemesis::grudge::PartitionShape;
     use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
     use splitbrain_reports::results::FaultRecord;
+    use std::collections::BTreeSet;
 
     use super::*;
 
@@ -271,6 +272,9 @@ mod tests {
                 alone: false,
                 nodes: Vec::new(),
                 seed: 1,
+                inject_after: BTreeSet::new(),
+                heal_after: BTreeSet::new(),
+                is_optional: false,
             }],
             ..Schedule::default()
         };

@@ -9,6 +9,7 @@ use splitbrain_reports::comparison::Run;
 use splitbrain_reports::results::RunVerdict;
 
 use super::plan::PlannedRun;
+use crate::config::options::TestOptions;
 use crate::executor::stalls::repeat_if_stalled;
 use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
@@ -88,7 +89,7 @@ impl ChildRun {
             report: None,
             command: test.command.clone(),
             ok: 0,
-            faults_scheduled: test.schedule.events.len() as u64,
+            faults_scheduled: test.faults.schedule.events.len() as u64,
             faults_proven: 0,
         };
         if let Some(Stored {
@@ -126,8 +127,9 @@ impl From<Result<Finished>> for ChildRun {
 impl PlannedRun {
     /// The command that executes it, and keeps it in `store`.
     pub(super) fn command(&self, store: &Path) -> Result<Command> {
-        let mut test = self.test.clone();
-        store.clone_into(&mut test.store);
-        test_command(&test)
+        test_command(&TestOptions {
+            store: Some(store.to_owned()),
+            ..self.test.options.clone()
+        })
     }
 }

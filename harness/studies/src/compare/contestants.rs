@@ -1,10 +1,12 @@
 //! Who takes part.
 
 use splitbrain_reports::comparison::Contestant;
-use splitbrain_systems::{Asked, MutantInfo, ReadModeInfo, System};
+use splitbrain_systems::{Asked, MutantInfo, OfferedMode, System};
 
 use crate::catalog;
 use crate::failure::{Failure, Result};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// As many as have letters.
 const SAME_MAX: usize = 26;
@@ -12,12 +14,12 @@ const SAME_MAX: usize = 26;
 /// A system that takes part.
 #[derive(Clone)]
 pub(super) struct Entrant {
-    pub(super) system: &'static dyn System,
+    pub(super) system: TestedSystem,
     pub(super) mutant: Option<&'static MutantInfo>,
     /// Set where the same system takes part more than once.
     letter: Option<char>,
     /// The read modes to compare.
-    pub(super) modes: Vec<&'static ReadModeInfo>,
+    pub(super) modes: Vec<OfferedMode>,
 }
 
 impl std::fmt::Debug for Entrant {
@@ -41,8 +43,8 @@ impl Entrant {
     }
 
     /// Those of its read modes to compare that there are with so many observers.
-    pub(super) fn modes_in(&self, observers: u16) -> Vec<&'static ReadModeInfo> {
-        existing(self.modes.iter().copied(), observers)
+    pub(super) fn modes_in(&self, observers: u16) -> Vec<OfferedMode> {
+        existing(self.modes.iter().cloned(), observers)
     }
 
     pub(super) fn contestant(&self) -> Contestant {
@@ -55,10 +57,7 @@ impl Entrant {
     }
 }
 
-fn existing(
-    modes: impl Iterator<Item = &'static ReadModeInfo>,
-    observers: u16,
-) -> Vec<&'static ReadModeInfo> {
+fn existing(modes: impl Iterator<Item = OfferedMode>, observers: u16) -> Vec<OfferedMode> {
     modes
         .filter(|mode| observers > 0 || mode.asked == Asked::Voters)
         .collect()
@@ -68,17 +67,16 @@ fn existing(
 ///
 /// # Errors
 /// [`Failure::Usage`] if there is no such system or mutant, or none at all is named.
-pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
+pub(super) fn contestants(names: &[String], registry: &Registry) -> Result<Vec<Entrant>> {
     let mut entrants: Vec<Entrant> = Vec::new();
     for text in names.iter().map(|name| name.trim()) {
-        let (system, mutant) = catalog::subject(text)?;
+        let (system, mutant) = registry.subject(text)?;
         let mut files = entrants
             .iter()
-            .filter(|entrant| catalog::distinct(entrant.system, "") == catalog::distinct(system, ""))
-            .filter_map(|entrant| entrant.system.spec());
-        if let Some(own) = system.spec()
-            && let Some(other) = files.find(|other| other.name == own.name && other.file != own.file)
-        {
+            .filter(|entrant| registry.distinct(&entrant.system, "") == registry.distinct(&system, ""))
+            .map(|entrant| entrant.system.spec());
+        let own = system.spec();
+        if let Some(other) = files.find(|other| other.name == own.name && other.file != own.file) {
             return Err(catalog::duplicate_name(
                 &own.name,
                 &other.reference(),
@@ -92,9 +90,12 @@ pub(super) fn contestants(names: &[String]) -> Result<Vec<Entrant>> {
             modes: Vec::new(),
         });
     }
-    let systems: Vec<&str> = entrants.iter().map(|entrant| entrant.system.name()).collect();
+    let systems: Vec<String> = entrants
+        .iter()
+        .map(|entrant| entrant.system.name().to_owned())
+        .collect();
     for (at, entrant) in entrants.iter_mut().enumerate() {
-        let same = |system: &&&str| **system == entrant.system.name();
+        let same = |system: &&String| **system == entrant.system.name();
         let count = systems.iter().filter(same).count();
         if count > SAME_MAX {
             return Err(Failure::Usage(format!(
@@ -116,7 +117,11 @@ mod tests {
 
     fn labels(names: &[&str]) -> Vec<String> {
         let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
-        contestants(&names).unwrap().iter().map(Entrant::label).collect()
+        contestants(&names, &Registry::default())
+            .unwrap()
+            .iter()
+            .map(Entrant::label)
+            .collect()
     }
 
     #[test]
@@ -133,7 +138,9 @@ mod tests {
             ("raft/nothing", "unknown mutant"),
             ("", "unknown system"),
         ] {
-            let failure = contestants(&[name.to_owned()]).unwrap_err().to_string();
+            let failure = contestants(&[name.to_owned()], &Registry::default())
+                .unwrap_err()
+                .to_string();
             assert!(failure.contains(expected), "{failure}");
         }
     }

@@ -45,13 +45,14 @@ use crate::run;
 use crate::store::{self, ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 /// Runs the comparison, writes its files and prints its table.
 ///
 /// # Errors
 /// [`Failure::Usage`] if the options ask for what cannot be; [`Failure::Host`] if the host does not allow a run.
-pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
-    let mut plan = options.plan()?;
+pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Result<Exit> {
+    let mut plan = options.plan(registry)?;
     store::check_writable(&plan.store)?;
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
@@ -66,7 +67,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
             seed: Some(plan.seed),
             ..options.clone()
         };
-        plan = options.plan()?;
+        plan = options.plan(registry)?;
     }
     let mut field = Field::new(&plan, &folder);
     for (planned, child) in &calibrations {
@@ -85,6 +86,7 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
         field.take(
             planned,
             &child.repeat_if_stalled(planned, &mut executor, &folder.runs()),
+            registry,
         )?;
     }
     // The results of the runs so far must survive an error in the scenarios.
@@ -92,8 +94,15 @@ pub fn run_comparison(options: &ComparisonOptions) -> Result<Exit> {
     calibrations.clear();
     let measured =
         pacing::measure_for_scenarios(&plan, &mut subjects, &mut executor, &folder, &mut calibrations);
-    let columns =
-        measured.and_then(|()| selection.run(&subjects, &mut executor, &folder, &mut field.assessments));
+    let columns = measured.and_then(|()| {
+        selection.run(
+            &subjects,
+            &mut executor,
+            &folder,
+            &mut field.assessments,
+            registry,
+        )
+    });
     for (planned, child) in &calibrations {
         field.add_calibration(planned, child);
     }
@@ -233,7 +242,7 @@ impl<'a> Field<'a> {
     }
 
     /// Adds a finished run. One without results is reported, unless it is the first: then the host allows none.
-    fn take(&mut self, planned: &PlannedRun, child: &ChildRun) -> Result<()> {
+    fn take(&mut self, planned: &PlannedRun, child: &ChildRun, registry: &Registry) -> Result<()> {
         let voters = self.plan.shapes[planned.shape].voters;
         let label = self.plan.entrants[planned.entrant].label();
         let mut run = child.summary(&label, &planned.test, self.folder);
@@ -259,7 +268,7 @@ impl<'a> Field<'a> {
         let start_up = &mut self.start_ups[planned.entrant];
         *start_up = Duration::from_millis(results.first_ok_ms.unwrap_or_default() as u64).max(*start_up);
         // A run whose failover was slower than planned for has replaced some of its faults.
-        let added = Test::read(&left.test_json())
+        let added = splitbrain_runner::read_plan(&left, registry)
             .and_then(|test| pool.add(&test, usize::from(voters), &left, results, &report));
         if let Err(failure) = added {
             // The other runs are worth something without this one.
@@ -304,7 +313,7 @@ impl<'a> Field<'a> {
             Some(Subject {
                 entrant,
                 modes: entrant.modes_in(observers),
-                base: runs.min_by_key(|run| run.test.nodes.len())?,
+                base: runs.min_by_key(|run| run.test.cluster.nodes.len())?,
                 start_up: self.start_ups[index],
                 failover: failover_ms.map(|ms| Duration::from_secs_f64(ms / 1e3)),
             })
@@ -364,7 +373,7 @@ impl<'a> Field<'a> {
         let faults_scheduled = plan
             .runs
             .iter()
-            .map(|run| run.test.schedule.events.len() as u64)
+            .map(|run| run.test.faults.schedule.events.len() as u64)
             .sum();
         let (verdict, reason) = verdict(&runs, &columns, plan.runs.len());
         let overloaded = pools
@@ -413,12 +422,12 @@ fn configuration(plan: &Plan) -> Vec<(String, String)> {
     ];
     let threads = plan.shapes.iter().enumerate().filter_map(|(at, shape)| {
         let run = plan.runs.iter().find(|run| run.shape == at)?;
-        Some(format!("{} with {}", run.test.concurrency, shape.describe()))
+        Some(format!("{} with {}", run.test.load.concurrency, shape.describe()))
     });
     let threads = format!(
         "{}; {}",
         threads.collect::<Vec<_>>().join(", "),
-        first.test.mix.who_writes()
+        first.test.load.mix.who_writes()
     );
     let entrants = plan.entrants.iter().map(|entrant| {
         let mutant = entrant
@@ -447,7 +456,7 @@ mod tests {
             nodes: vec![3],
             ..ComparisonOptions::default()
         };
-        let plan = options.plan().unwrap();
+        let plan = options.plan(&Registry::default()).unwrap();
         let folder = ComparisonDirectory::create(store.path(), "raft", "20260101T000000Z", 1).unwrap();
         let compare = |results| {
             let stored = Stored {
@@ -501,7 +510,11 @@ mod tests {
             }),
             stderr: String::new(),
         };
-        let run = child.summary("raft", &options.plan().unwrap().runs[0].test, &directory);
+        let run = child.summary(
+            "raft",
+            &options.plan(&Registry::default()).unwrap().runs[0].test,
+            &directory,
+        );
         assert_eq!(run.reason, "every claim held; this run had no faults");
     }
 }

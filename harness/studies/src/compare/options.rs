@@ -24,7 +24,7 @@ const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 pub struct ComparisonOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
     /// [default: raft zab]
-    #[arg(value_name = "SYSTEM", add = completion::system())]
+    #[arg(value_name = "SYSTEM")]
     pub named: Vec<String>,
     /// The systems as a comma-separated list
     #[arg(
@@ -32,12 +32,17 @@ pub struct ComparisonOptions {
         visible_alias = "systems",
         value_name = "SYSTEM,…",
         value_delimiter = ',',
-        help_heading = "Systems",
-        add = completion::system()
+        help_heading = "Systems"
     )]
     pub systems: Vec<String>,
     /// Read modes to test; SYSTEM/MODE applies to one system [default: all]
-    #[arg(long = "read-mode", visible_alias = "read-modes", value_name = "MODE,…", value_delimiter = ',', help_heading = "Systems", add = completion::read_mode())]
+    #[arg(
+        long = "read-mode",
+        visible_alias = "read-modes",
+        value_name = "MODE,…",
+        value_delimiter = ',',
+        help_heading = "Systems"
+    )]
     pub read_modes: Vec<String>,
     /// Cluster sizes [default: 3,5, or the size of a compose file, or the one that the systems need]
     #[arg(
@@ -118,8 +123,7 @@ pub struct ComparisonOptions {
         value_name = "FAULT,…",
         value_delimiter = ',',
         default_value = "partition",
-        help_heading = "Faults",
-        add = completion::fault()
+        help_heading = "Faults"
     )]
     pub nemesis: Vec<String>,
     /// Replay the fault schedule in this file
@@ -306,10 +310,11 @@ impl ComparisonOptions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn the_default_options_plan_the_default_comparison() {
-        let plan = ComparisonOptions::default().plan().unwrap();
+        let plan = ComparisonOptions::default().plan(&Registry::default()).unwrap();
         assert_eq!(
             (plan.name.as_str(), plan.workload.name),
             ("raft-vs-zab", "register")

@@ -11,7 +11,9 @@ use super::contestants::Entrant;
 use super::plan::{Plan, PlannedRun};
 use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
+use crate::config::options::TestOptions;
 use crate::executor::stalls::is_stalled;
+use crate::executor::test_command;
 use crate::executor::{Batches, Stored};
 use crate::failure::Result;
 use crate::output;
@@ -40,11 +42,16 @@ pub(super) fn slowest(
             continue;
         };
         let (test, scale) = (&run.test, TimeScale::of(&run.test)?);
-        let faults = test.schedule.events.iter().filter(|fault| fault.removes_leader());
+        let faults = test
+            .faults
+            .schedule
+            .events
+            .iter()
+            .filter(|fault| fault.removes_leader());
         let fault = faults.min_by_key(|fault| !fault.silences_leader());
         let is_unknown = scale.adapts() && scale.failover_time.is_none() && !entrant.system.is_bundled();
         slowest = slowest.max(
-            match fault.filter(|_| is_unknown && test.schedule_file.is_none()) {
+            match fault.filter(|_| is_unknown && test.options.schedule.is_none()) {
                 Some(fault) if executor.interrupted().is_none() => {
                     measure(entrant, run, fault.variant, executor, directory, kept)?
                 }
@@ -78,10 +85,15 @@ pub(super) fn measure_for_scenarios(
 
 fn lacks_failover_time(plan: &Plan, subject: &Subject<'_>) -> Result<bool> {
     let (test, scale) = (&subject.base.test, TimeScale::of(&subject.base.test)?);
-    let was_attempted =
-        test.schedule_file.is_none() && test.schedule.events.iter().any(ScheduledFault::removes_leader);
+    let was_attempted = test.options.schedule.is_none()
+        && test
+            .faults
+            .schedule
+            .events
+            .iter()
+            .any(ScheduledFault::removes_leader);
     Ok(plan.scenarios.iter().any(|it| *it != Scenario::ReadCost)
-        && test.mix.writers.is_none()
+        && test.load.mix.writers.is_none()
         && scale.failover == Failover::Expected
         && scale.failover_time.or(subject.failover).is_none()
         && !subject.entrant.system.is_bundled()
@@ -131,10 +143,12 @@ fn measure_once(
         &file,
         schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
     )?;
-    let mut run = run.clone();
-    run.test.forget_how_faults_were_drawn();
-    (run.test.schedule_file, run.test.time_limit) = (Some(file.clone()), calibrate::LOAD);
-    let child = ChildRun::from(Ok(executor.run(run.command(&store)?)?));
+    let options = TestOptions {
+        time_limit: Some(calibrate::LOAD),
+        store: Some(store.clone()),
+        ..run.test.options_for_schedule(Some(file.clone()))
+    };
+    let child = ChildRun::from(Ok(executor.run(test_command(&options)?)?));
     let results = child.stored.as_ref().map(|stored| &stored.results);
     let time = results.and_then(calibrate::failover_time);
     // A rare bug may not recur in the other runs.
@@ -143,7 +157,7 @@ fn measure_once(
     let failure =
         incomplete(&child).inspect(|cause| output::note(&format!("  the measurement failed: {cause}")));
     if has_observation || failure.is_some() {
-        kept.push((run, child));
+        kept.push((run.clone(), child));
     } else {
         let _ = (fs::remove_dir_all(&store), fs::remove_file(&file));
     }
@@ -188,7 +202,7 @@ pub(super) fn changed_timeouts(plan: &Plan) -> Vec<String> {
     let note = |(index, entrant): (usize, &Entrant)| {
         let options = entrant.system.properties().comparison_options;
         let run = plan.runs.iter().find(|run| run.entrant == index)?;
-        (!options.is_empty() && !run.test.options.is_empty()).then(|| {
+        (!options.is_empty() && !run.test.settings.is_empty()).then(|| {
             format!(
                 "For comparable failover times, {} runs with {}.",
                 entrant.label(),

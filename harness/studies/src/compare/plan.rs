@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use splitbrain_nemesis::schedule::{FaultKind, Intervals};
 use splitbrain_reports::assessment::Limit;
-use splitbrain_systems::{ReadModeInfo, System};
+use splitbrain_systems::{OfferedMode, System};
 
 use super::child_run::Assessments;
 use super::contestants::{Entrant, contestants};
@@ -20,6 +20,8 @@ use crate::output;
 use crate::test_file::Test;
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{Weights, Workload};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 const NODES_DEFAULT: [u16; 2] = [3, 5];
 
@@ -90,7 +92,7 @@ impl ComparisonOptions {
     ///
     /// # Errors
     /// [`Failure::Usage`], which names what is unknown or contradictory.
-    pub(super) fn plan(&self) -> Result<Plan> {
+    pub(super) fn plan(&self, registry: &Registry) -> Result<Plan> {
         if !(1..=REPEAT_MAX).contains(&self.repeat) {
             return Err(Failure::Usage(format!(
                 "--runs {}: give a number from 1 to {REPEAT_MAX}",
@@ -104,8 +106,8 @@ impl ComparisonOptions {
                 self.repeat
             )));
         }
-        let mut entrants = contestants(&self.system_names())?;
-        let mut files = entrants.iter().filter_map(|entrant| entrant.system.spec());
+        let mut entrants = contestants(&self.system_names(), registry)?;
+        let mut files = entrants.iter().map(|entrant| entrant.system.spec());
         if let Some(file) = files.clone().find(|file| file.is_driverless()) {
             return Err(Failure::Usage(format!(
                 "{} has no driver, so there are no histories to compare; name one in `client`, or use a campaign",
@@ -124,14 +126,14 @@ impl ComparisonOptions {
                 ..self.clone()
             };
             return sized
-                .plan()
-                .or_else(|failure| self.plan_single_servers(&entrants).ok_or(failure)?);
+                .plan(registry)
+                .or_else(|failure| self.plan_single_servers(&entrants, registry).ok_or(failure)?);
         }
-        let workload = catalog::workload(&self.workload)?;
+        let workload = registry.workload(&self.workload)?;
         assign_modes(&mut entrants, &self.read_modes, workload)?;
         for entrant in &mut entrants {
-            let are_named = !wanted_of(entrant.system, &self.read_modes).is_empty();
-            keep_shown(entrant, workload, are_named)?;
+            let are_named = !wanted_of(&entrant.system, &self.read_modes).is_empty();
+            keep_shown(entrant, workload, are_named, registry)?;
         }
         let shapes = self.shapes(&entrants)?;
         let name = match &self.name {
@@ -141,7 +143,7 @@ impl ComparisonOptions {
         // All are asked for as much: for what the slowest of them can be.
         let rates = entrants
             .iter()
-            .filter_map(|entrant| config::usual_rate(entrant.system, workload, self.time_limit));
+            .filter_map(|entrant| config::usual_rate(&entrant.system, workload, self.time_limit));
         // Only registers have any, and other workloads may take no mix at all.
         let asks_for_cas =
             workload.ops.is_some() || entrants.iter().all(|entrant| entrant.system.properties().has_cas);
@@ -151,7 +153,7 @@ impl ComparisonOptions {
         };
         let mut longest_timeout = None;
         for entrant in &entrants {
-            longest_timeout = longest_timeout.max(Some(config::usual_op_timeout(entrant.system)?));
+            longest_timeout = longest_timeout.max(Some(config::usual_op_timeout(&entrant.system)?));
         }
         let paced = Self {
             op_timeout: self.op_timeout.or(longest_timeout),
@@ -162,7 +164,7 @@ impl ComparisonOptions {
 
         let mut assessments = Assessments::new();
         for entrant in &mut entrants {
-            if let Some(limit) = paced.skip_inapplicable_modes(entrant, seed) {
+            if let Some(limit) = paced.skip_inapplicable_modes(entrant, seed, registry) {
                 assessments
                     .entry(entrant.label())
                     .or_default()
@@ -174,10 +176,10 @@ impl ComparisonOptions {
         let mut runs = Vec::new();
         for seed in seed..seed + u64::from(self.repeat) {
             for (shape, of_shape) in shapes.iter().enumerate() {
-                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed)?);
+                runs.extend(paced.runs_of(&entrants, (shape, *of_shape), seed, registry)?);
             }
         }
-        let has_faults = runs.iter().any(|run| !run.test.schedule.events.is_empty());
+        let has_faults = runs.iter().any(|run| !run.test.faults.schedule.events.is_empty());
         Ok(Plan {
             scenarios: self.selected_scenarios(workload.ops.is_none(), has_faults)?,
             name,
@@ -193,8 +195,8 @@ impl ComparisonOptions {
     }
 
     /// The plan with one node, if that is the default size of every system.
-    fn plan_single_servers(&self, entrants: &[Entrant]) -> Option<Result<Plan>> {
-        let is_single = |it: &Entrant| it.system.spec().is_some_and(|file| file.nodes == Some(1));
+    fn plan_single_servers(&self, entrants: &[Entrant], registry: &Registry) -> Option<Result<Plan>> {
+        let is_single = |it: &Entrant| it.system.spec().nodes == Some(1);
         if !entrants.iter().all(is_single) {
             return None;
         }
@@ -207,19 +209,28 @@ impl ComparisonOptions {
             output::note("note: a single node cannot be partitioned, so the comparison uses --nemesis kill");
             options.nemesis = vec!["kill".to_owned()];
         }
-        Some(options.plan())
+        Some(options.plan(registry))
     }
 
     /// Removes the default read modes whose assumptions the faults break, as `run` does.
-    fn skip_inapplicable_modes(&self, entrant: &mut Entrant, seed: u64) -> Option<Limit> {
-        let system = entrant.system;
-        let trusts_nodes =
-            |mode: &ReadModeInfo| system.properties().modes_that_trust_nodes.contains(&mode.name);
+    fn skip_inapplicable_modes(
+        &self,
+        entrant: &mut Entrant,
+        seed: u64,
+        registry: &Registry,
+    ) -> Option<Limit> {
+        let system = &entrant.system;
+        let trusts_nodes = |mode: &OfferedMode| {
+            system
+                .properties()
+                .modes_that_trust_nodes
+                .contains(&mode.name.as_str())
+        };
         let has_assumptions = entrant
             .modes
             .iter()
             .any(|mode| mode.trusts_clocks || trusts_nodes(mode));
-        if !has_assumptions || !wanted_of(system, &self.read_modes).is_empty() {
+        if !has_assumptions || !wanted_of(&system, &self.read_modes).is_empty() {
             return None;
         }
         let shape = Shape {
@@ -227,15 +238,16 @@ impl ComparisonOptions {
             observers: 0,
         };
         // This resolves the faults, and prints what is skipped. The planned runs report any error.
-        let faults = config::configure(self.run_options(entrant, &[], shape, seed))
+        let faults = &config::configure(self.run_options(entrant, &[], shape, seed), registry)
             .ok()?
-            .nemesis;
-        let skews_clocks = config::voids_trust_in_clocks(system, &faults, &[]);
+            .faults
+            .kinds;
+        let skews_clocks = config::voids_trust_in_clocks(&system, &faults, &[]);
         let has_traitors = faults.contains(&FaultKind::Traitor);
         let mut skipped = Vec::new();
         entrant.modes.retain(|mode| {
             let is_skipped = skews_clocks && mode.trusts_clocks || has_traitors && trusts_nodes(mode);
-            skipped.extend(is_skipped.then_some(mode.name));
+            skipped.extend(is_skipped.then_some(mode.name.clone()));
             !is_skipped
         });
         let detail = format!(
@@ -276,9 +288,15 @@ impl ComparisonOptions {
     }
 
     /// The runs of one seed in one shape of the cluster: of those entrants that have a read mode there.
-    fn runs_of(&self, entrants: &[Entrant], shape: (usize, Shape), seed: u64) -> Result<Vec<PlannedRun>> {
+    fn runs_of(
+        &self,
+        entrants: &[Entrant],
+        shape: (usize, Shape),
+        seed: u64,
+        registry: &Registry,
+    ) -> Result<Vec<PlannedRun>> {
         let (index, shape) = shape;
-        let field: Vec<(usize, &Entrant, Vec<&'static ReadModeInfo>)> = entrants
+        let field: Vec<(usize, &Entrant, Vec<OfferedMode>)> = entrants
             .iter()
             .enumerate()
             .filter(|(_, entrant)| shape.observers == 0 || entrant.system.properties().has_observers)
@@ -298,25 +316,28 @@ impl ComparisonOptions {
             // Observers and voters have unlike read modes: as many as their pairs need.
             _ => self.concurrency,
         };
-        let run = |(entrant, of_entrant, modes): &(usize, &Entrant, Vec<&'static ReadModeInfo>)| {
+        let run = |(entrant, of_entrant, modes): &(usize, &Entrant, Vec<OfferedMode>)| {
             let options = TestOptions {
                 concurrency,
                 option: equalizing(of_entrant, entrants),
                 speed: self.speed,
                 ..self.run_options(of_entrant, modes, shape, seed)
             };
-            let mut test = config::configure(options.clone())?;
+            let mut test = config::configure(options.clone(), registry)?;
             // Stating the default durations gives it the same faults as the other systems.
             if config::has_long_fault(&test)? {
-                let (low_ms, high_ms) = Intervals::for_time_limit(test.time_limit.as_millis()).fault_ms;
+                let (low_ms, high_ms) = Intervals::for_time_limit(test.load.time_limit.as_millis()).fault_ms;
                 let fault_time = Some(SpanRange {
                     low: Span::millis(low_ms),
                     high: Span::millis(high_ms),
                 });
-                test = config::configure(TestOptions {
-                    fault_time,
-                    ..options
-                })?;
+                test = config::configure(
+                    TestOptions {
+                        fault_time,
+                        ..options
+                    },
+                    registry,
+                )?;
             }
             Ok(PlannedRun {
                 entrant: *entrant,
@@ -328,15 +349,9 @@ impl ComparisonOptions {
     }
 
     /// One run. Everything that decides load and faults is the same for all entrants.
-    fn run_options(
-        &self,
-        entrant: &Entrant,
-        modes: &[&'static ReadModeInfo],
-        shape: Shape,
-        seed: u64,
-    ) -> TestOptions {
+    fn run_options(&self, entrant: &Entrant, modes: &[OfferedMode], shape: Shape, seed: u64) -> TestOptions {
         TestOptions {
-            system: Some(catalog::reference(entrant.system)),
+            system: Some(catalog::reference(&entrant.system)),
             mutant: entrant
                 .mutant
                 .map(|mutant| format!("{}/{}", entrant.system.name(), mutant.name)),
@@ -385,7 +400,7 @@ fn equalizing(entrant: &Entrant, entrants: &[Entrant]) -> Vec<String> {
 }
 
 /// The entries of `--read-mode` that apply to a system: those that name no other.
-fn wanted_of<'a>(system: &dyn System, wanted: &'a [String]) -> Vec<&'a str> {
+fn wanted_of<'a>(system: &TestedSystem, wanted: &'a [String]) -> Vec<&'a str> {
     let name = |text: &'a String| match text.trim().split_once('/') {
         Some((owner, name)) => (owner == system.name()).then_some(name),
         None => Some(text.trim()),
@@ -399,38 +414,51 @@ fn assign_modes(entrants: &mut [Entrant], wanted: &[String], workload: &Workload
         every_mode_is_known(entrants, text.trim())?;
     }
     for entrant in entrants {
-        let (system, wanted) = (entrant.system.name(), wanted_of(entrant.system, wanted));
-        let is_wanted = |mode: &&ReadModeInfo| wanted.is_empty() || wanted.contains(&mode.name);
-        let mut modes: Vec<_> = entrant.system.read_modes().iter().filter(is_wanted).collect();
+        let (system, wanted) = (entrant.system.name(), wanted_of(&entrant.system, wanted));
+        let is_wanted = |mode: &&OfferedMode| wanted.is_empty() || wanted.contains(&mode.name.as_str());
+        let mut modes: Vec<_> = entrant
+            .system
+            .read_modes()
+            .iter()
+            .filter(is_wanted)
+            .cloned()
+            .collect();
         if wanted.is_empty() {
-            claims::keep_usable(entrant.system, &mut modes, workload);
+            claims::keep_usable(&entrant.system, &mut modes, workload);
         }
         if modes.is_empty() {
             return Err(Failure::Usage(format!(
                 "{system} has none of the read modes {}; it has {}",
                 wanted.join(", "),
-                mode_names(entrant.system).join(", ")
+                mode_names(&entrant.system).join(", ")
             )));
         }
-        entrant.modes = config::one_level(entrant.system, modes, !wanted.is_empty())?;
+        entrant.modes = config::one_level(&entrant.system, modes, !wanted.is_empty())?;
     }
     Ok(())
 }
 
 /// Leaves an entrant those of its read modes of whose claims the workload shows anything.
-fn keep_shown(entrant: &mut Entrant, workload: &Workload, were_asked_for: bool) -> Result<()> {
-    let system = entrant.system;
-    if system.spec().is_some_and(|spec| spec.own_workload().is_some()) {
+fn keep_shown(
+    entrant: &mut Entrant,
+    workload: &Workload,
+    were_asked_for: bool,
+    registry: &Registry,
+) -> Result<()> {
+    let system = &entrant.system;
+    if system.spec().own_workload().is_some() {
         return Err(Failure::Usage(format!(
             "{} has its own workload, and `compare` supports only the built-in ones; use `run` or a campaign",
             system.name()
         )));
     }
-    catalog::workload_of(system, Some(workload.name)).map_err(|failure| match failure {
-        Failure::Usage(text) => Failure::Usage(format!("{text}; select another with --workload")),
-        other => other,
-    })?;
-    let judged = claims::judged(system, workload, &entrant.modes, were_asked_for, None)?;
+    registry
+        .workload_of(&system, Some(workload.name))
+        .map_err(|failure| match failure {
+            Failure::Usage(text) => Failure::Usage(format!("{text}; select another with --workload")),
+            other => other,
+        })?;
+    let judged = claims::judged(&system, workload, &entrant.modes, were_asked_for, None)?;
     entrant
         .modes
         .retain(|mode| judged.iter().any(|judged| judged.name == mode.name));
@@ -442,13 +470,13 @@ fn every_mode_is_known(entrants: &[Entrant], text: &str) -> Result<()> {
     let (owner, name) = text
         .split_once('/')
         .map_or((None, text), |(owner, name)| (Some(owner), name));
-    let mut taking_part: Vec<&dyn System> = Vec::new();
+    let mut taking_part: Vec<&TestedSystem> = Vec::new();
     for entrant in entrants {
         if !taking_part
             .iter()
-            .any(|system| catalog::reference(*system) == catalog::reference(entrant.system))
+            .any(|system| catalog::reference(*system) == catalog::reference(&entrant.system))
         {
-            taking_part.push(entrant.system);
+            taking_part.push(&entrant.system);
         }
     }
     if let Some(owner) = owner {
@@ -466,8 +494,12 @@ fn every_mode_is_known(entrants: &[Entrant], text: &str) -> Result<()> {
     names::find(&what, name, &known, |known| known).map(drop)
 }
 
-fn mode_names(system: &dyn System) -> Vec<&'static str> {
-    system.read_modes().iter().map(|mode| mode.name).collect()
+fn mode_names(system: &TestedSystem) -> Vec<&str> {
+    system
+        .read_modes()
+        .iter()
+        .map(|mode| mode.name.as_str())
+        .collect()
 }
 
 /// As many threads for each node that all systems have equally many, and that these, and those of them that only

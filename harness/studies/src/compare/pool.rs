@@ -128,7 +128,7 @@ impl Pool {
                 *name = node.name(1);
             }
         }
-        let cuts = Cuts::of_faults(test.all_nodes().len(), voters, &test.schedule, &faults);
+        let cuts = Cuts::of_faults(test.all_nodes().len(), voters, &test.faults.schedule, &faults);
         let example = |ops| Example {
             seed: test.seed,
             report: Some(report.to_owned()),
@@ -160,7 +160,7 @@ impl Pool {
         .map_err(|failure| Failure::host(failure.to_string()))?;
         let near_cuts = near_cuts.finish();
         self.updates
-            .add(&cuts, &near_cuts, test.rate, |op| op.action != Action::Read);
+            .add(&cuts, &near_cuts, test.load.rate, |op| op.action != Action::Read);
         for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
             let together = joint::violation(claim, &results.claims);
             let claim = together.as_ref().unwrap_or(claim);
@@ -171,7 +171,7 @@ impl Pool {
                 ok_reads[index]
             };
             let is_read = |op: &Op| op.action == Action::Read && op.read_mode == Some(id);
-            mode.availability.add(&cuts, &near_cuts, test.rate, is_read);
+            mode.availability.add(&cuts, &near_cuts, test.load.rate, is_read);
             mode.keep_counterexample(claim, results, &example);
             mode.judged.push(Judged {
                 seed: test.seed,

@@ -16,6 +16,7 @@ use tokio::process::Child;
 use tokio::sync::watch;
 
 use crate::assess::acceleration::{Acceleration, FasterRun};
+use crate::config::options::TestOptions;
 use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -79,10 +80,10 @@ pub(crate) fn run_command() -> Result<Command> {
     Ok(command)
 }
 
-/// The command that runs a test.
-pub(crate) fn test_command(test: &Test) -> Result<Command> {
+/// The command that runs with these options.
+pub(crate) fn test_command(options: &TestOptions) -> Result<Command> {
     let mut command = run_command()?;
-    command.args(rerun::words(test, test.has_all_read_modes));
+    command.args(options.words());
     Ok(command)
 }
 

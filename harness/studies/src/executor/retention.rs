@@ -13,6 +13,7 @@ use crate::rerun;
 use crate::schedule_file;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
+use splitbrain_runner::config::registry::Registry;
 
 /// The faults as they were scheduled. `schedule.toml` names the nodes that they affected instead.
 const SCHEDULED: &str = "faults.toml";
@@ -102,26 +103,24 @@ pub(crate) fn move_run(run: &Path, directory: &Path) -> Result<()> {
 }
 
 /// Updates the paths and the command in the configuration of a run that was moved to `<store>/<name>/<run>`.
-pub(crate) fn update_paths(directory: &Path, shrunk_from: Option<PathBuf>) -> Result<(RunDirectory, Test)> {
+pub(crate) fn update_paths(
+    directory: &Path,
+    shrunk_from: Option<PathBuf>,
+    registry: &Registry,
+) -> Result<(RunDirectory, Test)> {
     let run = RunDirectory::open(directory)?;
-    let mut test = Test::read(&run.test_json())?;
+    let mut test = Test::read(&run.test_json(), registry)?;
     if shrunk_from.is_some() {
         // The copy that its trials used is removed with them.
         crate::system_files::keep_system(&mut test, directory)?;
     }
-    test.shrunk_from = shrunk_from;
-    if let Some(store) = directory.parent().and_then(Path::parent) {
-        store.clone_into(&mut test.store);
+    let scheduled = directory.join(SCHEDULED);
+    if test.options.schedule.is_some() {
+        let text = schedule_file::to_toml(&test.faults.schedule, &[], test.first_node());
+        RunDirectory::write(&scheduled, text.as_bytes())?;
     }
-    if test.schedule_file.is_some() {
-        let scheduled = directory.join(SCHEDULED);
-        RunDirectory::write(
-            &scheduled,
-            schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
-        )?;
-        test.schedule_file = Some(scheduled);
-    }
-    test.command = rerun::command(&test, test.has_all_read_modes);
+    let store = directory.parent().and_then(Path::parent).unwrap_or(&test.store);
+    let test = test.moved(store, scheduled, shrunk_from);
     RunDirectory::write(&run.test_json(), test.to_json().as_bytes())?;
     Ok((run, test))
 }

@@ -82,7 +82,7 @@ impl State {
         let actions = properties
             .actions
             .iter()
-            .map(|action| FaultSpec::action(action.name));
+            .map(|action| FaultSpec::action(&action.name));
         let changes = changes.chain(actions).map(|it| {
             (
                 Self::Change(it),
@@ -294,6 +294,7 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn an_untested_combination_is_preferred_to_a_missed_one_and_that_to_a_tested_one() {

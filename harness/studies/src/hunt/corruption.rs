@@ -48,6 +48,7 @@ impl Corruptions {
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::schedule::Intervals;
+    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
     use crate::catalog;
@@ -57,9 +58,10 @@ mod tests {
     fn a_hunt_accepts_only_these_variants() {
         let is_accepted = |name: &str| {
             crate::hunt::check(
-                catalog::system("galera").unwrap(),
+                &Registry::default().system("galera").unwrap(),
                 &[name.to_owned()],
                 Span::seconds(1),
+                &Registry::default(),
             )
             .is_ok()
         };
@@ -70,7 +72,7 @@ mod tests {
     #[test]
     fn only_a_named_variant_corrupts_a_minority() {
         let variants = |name: &str| {
-            let requested = catalog::faults(&[name.to_owned()]).unwrap();
+            let requested = Registry::default().faults(&[name.to_owned()]).unwrap();
             let intervals = Intervals::for_time_limit(30_000);
             let mut schedule = Schedule::generate(1, &requested.kinds, 30_000, &intervals, 3).unwrap();
             Corruptions::new(&requested.variants).apply(&mut schedule);

@@ -18,6 +18,8 @@ use crate::config::default_faults::{host_lacks, is_default, suits};
 use crate::config::voids_trust_in_clocks;
 use crate::failure::{Failure, Result};
 use crate::workload::{Random, Workload};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// How many kinds of fault a run has at most. Few at a time leave each other room, and which belong together nobody knows
 /// (Groce et al., ISSTA 2012: swarm testing).
@@ -27,7 +29,8 @@ const MAIN_WORKLOAD_OF_TEN: u64 = 7;
 
 /// What may be varied.
 pub(super) struct Field {
-    pub(super) system: &'static dyn System,
+    pub(super) system: TestedSystem,
+    pub(super) registry: Registry,
     /// The options of the system, as `NAME=VALUE`.
     pub(super) options: Vec<String>,
     /// Those that vary between runs.
@@ -83,11 +86,11 @@ impl Field {
     ///
     /// # Errors
     /// [`Failure::Usage`] if something unknown is asked for, [`Failure::Host`] if nothing can be run here.
-    pub(super) fn new(system: &'static dyn System, wanted: &Wanted<'_>) -> Result<Self> {
-        let asked_for = catalog::faults(wanted.faults)?;
+    pub(super) fn new(system: &TestedSystem, wanted: &Wanted<'_>, registry: &Registry) -> Result<Self> {
+        let asked_for = registry.faults(wanted.faults)?;
         let probe = sandbox::probe().map_err(|error| Failure::host(format!("no sandbox: {error}")))?;
         let corruptions = Corruptions::new(&asked_for.variants);
-        let possible = FaultKind::all().into_iter().filter(|kind| {
+        let possible = registry.fault_kinds().into_iter().filter(|kind| {
             corruptions.enables(*kind)
                 || is_possible(*kind, system, &probe) && (*kind != FaultKind::Upgrade || wanted.has_upgrade)
         });
@@ -117,10 +120,10 @@ impl Field {
         };
         let mut workloads = Vec::new();
         for name in wanted.workloads {
-            workloads.push(catalog::workload_of(system, Some(name))?);
+            workloads.push(registry.workload_of(system, Some(name))?);
         }
         if workloads.is_empty() {
-            workloads = catalog::served(system);
+            workloads = registry.served(system);
             workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(system, workload));
         }
         let mut sizes = usual_sizes(system);
@@ -129,13 +132,14 @@ impl Field {
             sizes.retain(|size| *size >= 3);
         }
         let sizes = wanted.nodes.map_or(sizes, |nodes| vec![nodes]);
-        let has_others = system.spec().is_some_and(|file| file.group_nodes(true) > 0);
+        let has_others = system.spec().group_nodes(true) > 0;
         let kinds = match !has_others && sizes.iter().all(|size| *size == 1) {
             true => for_one_node(kinds, !wanted.faults.is_empty())?,
             false => kinds,
         };
         Ok(Self {
-            system,
+            system: system.clone(),
+            registry: registry.clone(),
             options: wanted.options.to_vec(),
             varied: Swarm::new(system, wanted.options),
             kinds,
@@ -189,8 +193,8 @@ impl Field {
     }
 
     /// The default workload of the system if the hunt has it, or else its first.
-    pub(super) fn usual_workload(&self) -> Option<&'static Workload> {
-        let usual = catalog::workload_of(self.system, None).ok().map(|it| it.name);
+    pub(super) fn usual_workload(&self, registry: &Registry) -> Option<&'static Workload> {
+        let usual = registry.workload_of(&self.system, None).ok().map(|it| it.name);
         let mut workloads = self.workloads.iter();
         workloads
             .find(|it| Some(it.name) == usual)
@@ -204,7 +208,7 @@ impl Field {
             .system
             .read_modes()
             .iter()
-            .filter_map(|mode| claims::model_of(mode.claim));
+            .filter_map(|mode| claims::model_of(&mode.claim));
         workload.ops.is_none() && claims.any(|it| it != Consistency::Eventual)
     }
 
@@ -225,7 +229,7 @@ impl Field {
 
     /// Whether only a test suite sends requests.
     pub(super) fn is_driverless(&self) -> bool {
-        self.system.spec().is_some_and(|file| file.is_driverless())
+        self.system.spec().is_driverless()
     }
 
     /// Whether a read mode relies on clocks.
@@ -235,7 +239,7 @@ impl Field {
 
     /// Whether these faults skew clocks more than such a mode must tolerate. Only an option states a bound on drift.
     pub(super) fn breaks_leases(&self, kinds: &[FaultKind]) -> bool {
-        voids_trust_in_clocks(self.system, kinds, &self.options)
+        voids_trust_in_clocks(&self.system, kinds, &self.options)
             || self.system.properties().clock_drift_option.is_none() && kinds.contains(&FaultKind::Drift)
     }
 
@@ -264,22 +268,22 @@ fn for_one_node(mut kinds: Vec<(FaultKind, u32)>, are_named: bool) -> Result<Vec
 }
 
 /// Small clusters: most of what goes wrong needs three nodes. Every fourth has more.
-fn usual_sizes(system: &dyn System) -> Vec<u16> {
-    let mut listed = system.spec().map_or(Vec::new(), |it| it.swarm_sizes().to_vec());
+fn usual_sizes(system: &TestedSystem) -> Vec<u16> {
+    let mut listed = system.spec().swarm_sizes().to_vec();
     listed.sort_unstable_by_key(|size| (*size == 1, *size));
     match system.properties().default_size.voters {
         _ if !listed.is_empty() => listed,
-        5 if !system.spec().is_some_and(|file| file.fixed_size) => vec![3, 3, 3, 5],
+        5 if !system.spec().fixed_size => vec![3, 3, 3, 5],
         voters => vec![voters],
     }
 }
 
-fn is_possible(kind: FaultKind, system: &dyn System, probe: &Probe) -> bool {
+fn is_possible(kind: FaultKind, system: &TestedSystem, probe: &Probe) -> bool {
     suits(kind, system) && host_lacks(kind, system, probe).is_none()
 }
 
 /// How often a type is drawn; 0 unless it is a default one.
-fn usual_weight(kind: FaultKind, system: &dyn System) -> u32 {
+fn usual_weight(kind: FaultKind, system: &TestedSystem) -> u32 {
     match kind {
         _ if !is_default(kind, system) => 0,
         FaultKind::Partition => 8,
@@ -299,24 +303,26 @@ fn usual_weight(kind: FaultKind, system: &dyn System) -> u32 {
 impl Field {
     /// The field of a system on a machine that supports everything.
     pub(super) fn unrestricted(name: &str) -> Self {
-        let system = catalog::system(name).unwrap();
-        let mut kinds: Vec<_> = FaultKind::all()
+        let system = Registry::default().system(name).unwrap();
+        let mut kinds: Vec<_> = Registry::default()
+            .fault_kinds()
             .into_iter()
-            .map(|kind| (kind, usual_weight(kind, system)))
+            .map(|kind| (kind, usual_weight(kind, &system)))
             .collect();
-        let sizes = usual_sizes(system);
+        let sizes = usual_sizes(&system);
         kinds.retain(|(kind, weight)| {
             *weight > 0
                 && *kind != FaultKind::Upgrade
-                && suits(*kind, system)
+                && suits(*kind, &system)
                 && !kind.variants(sizes[0].into()).is_empty()
         });
-        let mut workloads = catalog::served(system);
-        workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(system, workload));
+        let mut workloads = Registry::default().served(&system);
+        workloads.retain(|workload| !workload.is_unsafe && claims::can_judge(&system, workload));
         Self {
-            system,
+            registry: Registry::default(),
+            system: system.clone(),
             options: Vec::new(),
-            varied: Swarm::new(system, &[]),
+            varied: Swarm::new(&system, &[]),
             kinds,
             corruptions: Corruptions::default(),
             workloads,

@@ -18,6 +18,7 @@ use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
+use splitbrain_runner::config::registry::Registry;
 
 /// The results, in the hunt's directory.
 pub(crate) const RECORD: &str = "hunt.json";
@@ -192,6 +193,7 @@ pub(super) fn finish(
     subject: String,
     build: Option<Build>,
     stop: Stop,
+    registry: &Registry,
 ) -> Result<Exit> {
     let record = search.record(subject);
     let assessment = search.assessment(&record);
@@ -236,10 +238,15 @@ pub(super) fn finish(
         let minimised = match &found.run {
             Some(run) => {
                 // A finding that counts only at speed 1 was stored at that speed, whatever the hunt's.
-                let stored = RunDirectory::open(run).and_then(|run| Test::read(&run.test_json()));
+                let stored =
+                    RunDirectory::open(run).and_then(|run| splitbrain_runner::read_plan(&run, registry));
                 let speed = stored.ok().filter(|_| options.speed != Speed::Auto);
                 let speed = speed.map_or(options.speed, |test| test.speed);
-                shrink(&ShrinkOptions::within(run.clone(), half.max(left), speed)).map(drop)
+                shrink(
+                    &ShrinkOptions::within(run.clone(), half.max(left), speed),
+                    registry,
+                )
+                .map(drop)
             }
             None => simulator::minimise(&found.again, &options.store),
         };

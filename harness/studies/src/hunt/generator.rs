@@ -14,6 +14,7 @@ use super::steps::Steps;
 use super::strategy::{Method, Strategy};
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
+use splitbrain_runner::config::registry::Registry;
 
 /// The least and the greatest duration of the load.
 const LOAD_MS: u64 = 9_000;
@@ -99,7 +100,7 @@ impl Generator {
         self.turn += 1;
         let upgrades_all = matches!(method, Method::Bursts) && field.untested.awaits_upgrade();
         if upgrades_all {
-            let in_groups = field.system.spec().map_or(0, |file| file.group_nodes(true));
+            let in_groups = field.system.spec().group_nodes(true);
             let nodes = trial.nodes + trial.observers + in_groups;
             append_rolling_upgrade(&mut trial, nodes, times);
         }
@@ -137,9 +138,9 @@ impl Generator {
     }
 
     /// What `splitbrain run` does. It has no time limit, which would replace its episodes with faults at fixed times.
-    pub(super) fn default_run(&mut self, field: &Field) -> Option<Trial> {
+    pub(super) fn default_run(&mut self, field: &Field, registry: &Registry) -> Option<Trial> {
         let (nodes, kinds) = Self::default_cluster(field)?;
-        let workload = field.usual_workload()?;
+        let workload = field.usual_workload(registry)?;
         let mut load = Load::Default.flags(field, workload, &kinds, 0, &mut self.random);
         load.push((
             "nemesis".to_owned(),
@@ -370,7 +371,7 @@ mod tests {
             .unwrap()
             .join(" ");
         let command = format!("splitbrain run --system {} {arguments}", field.system.name());
-        configure(TestOptions::from_command(&command).unwrap())
+        configure(TestOptions::from_command(&command).unwrap(), &Registry::default())
             .unwrap_or_else(|error| panic!("{}: {command}: {error}", trial.strategy))
     }
 
@@ -439,8 +440,10 @@ mod tests {
     #[test]
     fn the_default_run_has_the_episodes_of_run() {
         let field = Field::unrestricted("etcd");
-        let trial = Generator::new(1, &field).default_run(&field).unwrap();
-        assert!(assert_accepted(&field, &trial).is_paced());
+        let trial = Generator::new(1, &field)
+            .default_run(&field, &Registry::default())
+            .unwrap();
+        assert!(assert_accepted(&field, &trial).faults.is_paced);
     }
 
     #[test]

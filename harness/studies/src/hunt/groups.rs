@@ -11,6 +11,7 @@ use super::generator::DEFAULT_KINDS;
 use super::loads::Load;
 use super::pacing::Times;
 use super::trial::Trial;
+use crate::config::fault_names::ChosenFaults;
 use crate::failure::Result;
 use crate::test_file::Test;
 use crate::workload::Random;
@@ -28,6 +29,7 @@ const TURNS: usize = 3;
 pub(super) struct Groups {
     /// The cluster, with the faults that these runs have.
     test: Test,
+    faults: ChosenFaults,
     /// The groups with their peers, once a run has observed them.
     observed: Vec<GroupRecord>,
     /// The remaining episodes of the current pass, and the number of passes that have begun.
@@ -54,19 +56,22 @@ fn request(variant: FaultSpec) -> String {
 
 impl Groups {
     /// `None` for a cluster of one group without requested scopes. Fails if one of the `variants` is impossible.
-    pub(super) fn new(mut test: Test, field: &Field, variants: BTreeSet<FaultSpec>) -> Result<Option<Self>> {
+    pub(super) fn new(test: Test, field: &Field, variants: BTreeSet<FaultSpec>) -> Result<Option<Self>> {
         let is_requested = variants.iter().any(is_exclusive);
         let kinds = field.kinds.iter().map(|(kind, _)| *kind);
-        test.nemesis = kinds
-            .filter(|kind| is_requested || DEFAULT_KINDS.contains(kind))
-            .collect();
-        test.fault_variants = if is_requested { variants } else { BTreeSet::new() };
-        if test.nemesis.is_empty() || !is_requested && test.fault_groups()?.len() < 2 {
+        let faults = ChosenFaults {
+            kinds: kinds
+                .filter(|kind| is_requested || DEFAULT_KINDS.contains(kind))
+                .collect(),
+            variants: if is_requested { variants } else { BTreeSet::new() },
+        };
+        if faults.kinds.is_empty() || !is_requested && test.fault_groups()?.len() < 2 {
             return Ok(None);
         }
-        test.first_pass(&[])?;
+        test.first_pass(&faults, test.seed, &[])?;
         Ok(Some(Self {
             test,
+            faults,
             observed: Vec::new(),
             episodes: VecDeque::new(),
             passes: 0,
@@ -77,7 +82,7 @@ impl Groups {
 
     /// Whether the user has requested faults that no other run may replace.
     pub(super) fn is_exclusive(&self) -> bool {
-        !self.test.fault_variants.is_empty()
+        !self.faults.variants.is_empty()
     }
 
     pub(super) fn learn(&mut self, results: &RunResults, is_complete: bool) {
@@ -99,13 +104,17 @@ impl Groups {
 
     /// The requested faults with a scope or a wipe that no complete run has tested.
     pub(super) fn untested_requests(&self) -> Vec<String> {
-        let variants = self.test.fault_variants.iter().copied();
+        let variants = self.faults.variants.iter().copied();
         self.untested(variants.filter(is_exclusive).map(request))
     }
 
     /// The same for the groups and the links of the episodes.
     pub(super) fn untested_scopes(&self) -> Vec<String> {
-        let faults = self.test.first_pass(&self.observed).unwrap_or_default().events;
+        let faults = self
+            .test
+            .first_pass(&self.faults, self.test.seed, &self.observed)
+            .unwrap_or_default()
+            .events;
         self.untested(
             faults
                 .iter()
@@ -134,8 +143,8 @@ impl Groups {
             return None;
         }
         if self.episodes.is_empty() {
-            self.test.seed = random.below(u64::from(u32::MAX));
-            self.episodes = episodes(&self.test.first_pass(&self.observed).ok()?);
+            let seed = random.below(u64::from(u32::MAX));
+            self.episodes = episodes(&self.test.first_pass(&self.faults, seed, &self.observed).ok()?);
             self.passes += 1;
         }
         let (mut schedule, mut load_ms) = (Schedule::default(), REST_MS);
@@ -200,13 +209,15 @@ fn episodes(schedule: &Schedule) -> VecDeque<Schedule> {
 mod tests {
     use super::*;
     use crate::options::TestOptions;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn a_request_is_untested_until_its_own_fault_has_an_effect_in_a_complete_run() {
         let field = Field::unrestricted("mongodb-sharded");
         let options = TestOptions::from_command("splitbrain run --system mongodb-sharded").unwrap();
-        let test = crate::config::configure(options).unwrap();
-        let variants = crate::catalog::faults(&["kill:wipe@shard-a".to_owned()])
+        let test = crate::config::configure(options, &Registry::default()).unwrap();
+        let variants = Registry::default()
+            .faults(&["kill:wipe@shard-a".to_owned()])
             .unwrap()
             .variants;
         let mut groups = Groups::new(test, &field, variants).unwrap().unwrap();
@@ -242,6 +253,7 @@ mod tests {
         let field = Field::unrestricted("mongodb-sharded");
         let test = crate::config::configure(
             TestOptions::from_command("splitbrain run --system mongodb-sharded").unwrap(),
+            &Registry::default(),
         );
         let mut groups = Groups::new(test.unwrap(), &field, BTreeSet::new())
             .unwrap()

@@ -2,7 +2,7 @@
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::schedule::{EventKind, FaultKind, Trigger};
-use splitbrain_systems::{Asked, ReadModeInfo};
+use splitbrain_systems::{Asked, OfferedMode};
 
 use super::field::Field;
 use super::pacing::Times;
@@ -33,7 +33,7 @@ const LATENCY_MAX_MS: u64 = 20;
 const LATENCIES_PER_WAIT: u64 = 20;
 
 /// A workload, and its read mode or isolation level unless it has all together.
-pub(super) type WorkloadInMode<'a> = (&'a Workload, Option<&'static str>);
+pub(super) type WorkloadInMode<'a> = (&'a Workload, Option<&'a str>);
 
 /// A type of load on registers. For other workloads, it only limits the rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl Load {
         let mut set = |flag: &str, value: &dyn ToString| flags.push((flag.to_owned(), value.to_string()));
         set("workload", &workload.name);
         if self == Self::Default {
-            if usual_rate(field.system, workload, None).is_none() && !field.is_driverless() {
+            if usual_rate(&field.system, workload, None).is_none() && !field.is_driverless() {
                 set("rate", &RATE.min(properties.rate_max));
             }
             return flags;
@@ -115,7 +115,7 @@ impl Load {
             set("move-every", &"100ms");
         }
         if self == Self::FloodOnDemand {
-            let usual = usual_rate(field.system, workload, None).filter(|_| workload.ops.is_some());
+            let usual = usual_rate(&field.system, workload, None).filter(|_| workload.ops.is_some());
             let flood = flood_rate(field).min(usual.unwrap_or(f64::MAX));
             set("flood-rate", &flood.ceil());
             set(
@@ -141,7 +141,7 @@ impl Load {
                 Self::Durability | Self::Flood => FLOOD_RATE,
                 _ => RATE,
             };
-            if usual_rate(field.system, workload, None) > Some(most) {
+            if usual_rate(&field.system, workload, None) > Some(most) {
                 set("rate", &most);
             }
             return flags;
@@ -209,7 +209,7 @@ impl Load {
     /// A latency between nodes for a run with this load. Without one, few messages are in flight at a fault, and a step that
     /// takes several round trips seldom overlaps with other requests.
     pub(super) fn latency(self, field: &Field, times: Times) -> Option<Span> {
-        let timeout_ms = usual_op_timeout(field.system).ok()?.as_millis();
+        let timeout_ms = usual_op_timeout(&field.system).ok()?.as_millis();
         let ms = LATENCY_MAX_MS.min(times.failover_ms.min(timeout_ms) / LATENCIES_PER_WAIT);
         let ms = match self {
             // Its clients must keep up with its rate.
@@ -247,20 +247,20 @@ impl Load {
                 .max(LATENCIES_PER_TIMEOUT * latency_ms)
                 .max(TIMEOUT_MIN_MS),
         );
-        (timeout < usual_op_timeout(field.system).ok()?).then_some(timeout)
+        (timeout < usual_op_timeout(&field.system).ok()?).then_some(timeout)
     }
 
     /// One read mode, whose reads are then dense; `None` for all together.
-    fn read_mode(
+    fn read_mode<'a>(
         self,
-        field: &Field,
+        field: &'a Field,
         workload: &Workload,
         kinds: &[FaultKind],
         observers: u16,
         random: &mut Random,
-    ) -> Option<&'static str> {
+    ) -> Option<&'a str> {
         let mut modes = usable_modes(field, workload, kinds, observers);
-        let mut prefer = |is_preferred: fn(&&ReadModeInfo) -> bool| {
+        let mut prefer = |is_preferred: fn(&&OfferedMode) -> bool| {
             if modes.iter().any(is_preferred) {
                 modes.retain(is_preferred);
             }
@@ -272,9 +272,9 @@ impl Load {
         } else if self == Self::HotKeys && random.below(5) > 0 {
             prefer(|mode| mode.claim == Consistency::Linearizable.name());
         }
-        let is_untested = |mode: &&ReadModeInfo| field.untested.read_modes.contains(&mode.name);
+        let is_untested = |mode: &&OfferedMode| field.untested.read_modes.contains(&mode.name);
         let has_untested = self == Self::Varied && modes.iter().any(is_untested);
-        modes.retain(|mode| !has_untested || is_untested(mode));
+        modes.retain(|mode| !has_untested || is_untested(&mode));
 
         let is_alone = field.system.properties().driver.has_isolation_levels()
             || matches!(
@@ -282,13 +282,13 @@ impl Load {
                 Self::HotKeys | Self::Leases | Self::IdleLeases | Self::QuietLeases | Self::Sessions
             )
             || self == Self::Varied && !has_untested && random.below(2) == 0;
-        (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name)
+        (is_alone && !modes.is_empty()).then(|| random.choose(&modes).name.as_str())
     }
 }
 
 /// A file's rate is what its servers can sustain on a small machine.
 fn flood_rate(field: &Field) -> f64 {
-    let stated = field.system.spec().and_then(|file| file.default_rate());
+    let stated = field.system.spec().default_rate();
     stated.map_or(FLOOD_RATE, |rate| FLOOD_RATE.min(4.0 * rate))
 }
 
@@ -305,23 +305,30 @@ pub(super) fn until_writes(field: &Field, writes: u64, times: Times) -> Option<T
 }
 
 /// The read modes that a hunt with these types of fault can test.
-pub(super) fn read_modes(field: &Field, kinds: &[FaultKind]) -> Vec<&'static str> {
+pub(super) fn read_modes(field: &Field, kinds: &[FaultKind]) -> Vec<String> {
     let workloads = field.workloads.iter().filter(|_| !field.is_driverless());
     let modes = workloads.flat_map(|workload| usable_modes(field, workload, kinds, 0));
-    Vec::from_iter(std::collections::BTreeSet::from_iter(modes.map(|mode| mode.name)))
+    Vec::from_iter(std::collections::BTreeSet::from_iter(
+        modes.map(|mode| mode.name.clone()),
+    ))
 }
 
 /// The cycle of the runs in which clients contend for keys. It has each workload at each isolation level.
 /// The first level is usually the strongest, and therefore has every second run.
-pub(super) fn contended(field: &Field) -> Vec<WorkloadInMode<'static>> {
+pub(super) fn contended(field: &Field) -> Vec<WorkloadInMode<'_>> {
     let mut workloads = field.workloads.clone();
     workloads.retain(|it| !field.is_driverless() && it.ops.is_none_or(|ops| ops.model.has_transactions()));
     let (mut strongest, mut weaker) = (Vec::new(), Vec::new());
     for workload in workloads {
         let mut levels = usable_modes(field, workload, &[], 0);
         levels.retain(|_| field.system.properties().driver.has_isolation_levels());
-        strongest.push((workload, levels.first().map(|level| level.name)));
-        weaker.extend(levels.iter().skip(1).map(|level| (workload, Some(level.name))));
+        strongest.push((workload, levels.first().map(|level| level.name.as_str())));
+        weaker.extend(
+            levels
+                .iter()
+                .skip(1)
+                .map(|level| (workload, Some(level.name.as_str()))),
+        );
     }
     if weaker.is_empty() {
         return strongest;
@@ -332,35 +339,36 @@ pub(super) fn contended(field: &Field) -> Vec<WorkloadInMode<'static>> {
 }
 
 /// The read modes whose claims must hold under these types of fault.
-fn usable_modes(
-    field: &Field,
+fn usable_modes<'a>(
+    field: &'a Field,
     workload: &Workload,
     kinds: &[FaultKind],
     observers: u16,
-) -> Vec<&'static ReadModeInfo> {
-    let (system, properties) = (field.system, field.system.properties());
+) -> Vec<&'a OfferedMode> {
+    let (system, properties) = (&field.system, field.system.properties());
     // A standby is read-only, so no client could write in its mode.
     let writes_at_observers = observers > 0 && !properties.driver.has_isolation_levels();
     let breaks_leases = field.breaks_leases(kinds);
-    let mut modes: Vec<&ReadModeInfo> = system.read_modes().iter().collect();
+    let mut modes: Vec<&OfferedMode> = system.read_modes().iter().collect();
     modes.retain(|mode| {
-        !properties.unsafe_modes.contains(&mode.name)
+        !mode.is_unsafe
             && (writes_at_observers || mode.asked == Asked::Voters)
             && !(breaks_leases && mode.trusts_clocks)
             && !(kinds.contains(&FaultKind::Traitor)
-                && properties.modes_that_trust_nodes.contains(&mode.name))
-            && claims::judged(system, workload, &[mode], true, None).is_ok()
+                && properties.modes_that_trust_nodes.contains(&mode.name.as_str()))
+            && claims::judged(system, workload, std::slice::from_ref(*mode), true, None).is_ok()
     });
     modes
 }
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::config::registry::Registry;
     use std::collections::BTreeSet;
 
     use super::*;
 
-    fn modes(field: &Field, load: Load, kinds: &[FaultKind]) -> BTreeSet<&'static str> {
+    fn modes<'a>(field: &'a Field, load: Load, kinds: &[FaultKind]) -> BTreeSet<&'a str> {
         let mut random = Random::new(1, "modes");
         (0..200)
             .filter_map(|_| load.read_mode(field, field.workloads[0], kinds, 0, &mut random))
@@ -371,7 +379,7 @@ mod tests {
     fn every_level_is_tried_but_the_one_that_is_known_to_break() {
         let field = Field::unrestricted("galera");
         let tried = modes(&field, Load::Varied, &[]);
-        let modes = field.system.read_modes().iter().map(|mode| mode.name);
+        let modes = field.system.read_modes().iter().map(|mode| mode.name.as_str());
         let left_out: Vec<_> = modes.filter(|mode| !tried.contains(mode)).collect();
         assert_eq!(left_out, ["prepared-synced"]);
     }

@@ -65,6 +65,8 @@ use crate::store::{self, new_entry};
 use crate::time_scale::{Failover, TimeScale};
 use crate::units::Span;
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// The directory of the corpora, in the store.
 pub(crate) const MEMORY: &str = "corpus";
@@ -73,10 +75,10 @@ pub(crate) const MEMORY: &str = "corpus";
 #[derive(Args, Clone, Debug)]
 pub struct HuntOptions {
     /// Same as the SYSTEM argument
-    #[arg(long, value_name = "SYSTEM", add = crate::config::completion::system())]
+    #[arg(long, value_name = "SYSTEM")]
     pub system: Option<String>,
     /// Enable this deliberate bug in a bundled system (see `list mutants`)
-    #[arg(long, value_name = "NAME", add = crate::config::completion::mutant())]
+    #[arg(long, value_name = "NAME")]
     mutant: Option<String>,
     /// Set an option of the system. Repeat it or separate settings with commas; `,,` is a literal comma
     #[arg(long, value_name = "NAME=VALUE")]
@@ -92,10 +94,10 @@ pub struct HuntOptions {
     budget: Span,
     /// Restrict the faults, such as partition,kill [default: all that the system must tolerate and this machine
     /// supports]
-    #[arg(long, value_name = "FAULT,…", value_delimiter = ',', add = crate::config::completion::fault())]
+    #[arg(long, value_name = "FAULT,…", value_delimiter = ',')]
     nemesis: Vec<String>,
     /// Restrict the workloads [default: all that the system supports]
-    #[arg(long, value_name = "WORKLOAD,…", value_delimiter = ',', add = crate::config::completion::workload())]
+    #[arg(long, value_name = "WORKLOAD,…", value_delimiter = ',')]
     workload: Vec<String>,
     /// Restrict the strategies, such as lease-race. One run still records the file operations
     #[arg(
@@ -174,16 +176,16 @@ pub struct HuntOptions {
 ///
 /// # Errors
 /// If the options name something unknown, or runs cannot be started here.
-pub fn hunt(options: &HuntOptions) -> Result<Exit> {
+pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     if options.jobs == Some(0) {
         return Err(Failure::Usage("--jobs must be more than 0".to_owned()));
     }
     let (asked_for, planted) = (options.system.as_deref(), options.mutant.as_deref());
     // `raft/commit-older-term` names both, as it does in a campaign.
-    let (system, named) = catalog::subject(catalog::asked_for(asked_for, planted))?;
-    let planted = planted.map(|text| catalog::mutant(system, text)).transpose()?;
+    let (system, named) = registry.subject(catalog::asked_for(asked_for, planted))?;
+    let planted = planted.map(|text| registry.mutant(&system, text)).transpose()?;
     let mutant = planted.or(named);
-    check(system, &options.nemesis, options.budget)?;
+    check(&system, &options.nemesis, options.budget, registry)?;
     let options = &HuntOptions {
         nemesis: named_faults(&options.nemesis)?.to_vec(),
         ..options.clone()
@@ -199,9 +201,9 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
         .option
         .iter()
         .find_map(|option| option.strip_prefix("binary="));
-    catalog::provide(system, program.map(Path::new))?;
+    registry.provide(&system, program.map(Path::new))?;
     let field = Field::new(
-        system,
+        &system,
         &Wanted {
             faults: &options.nemesis,
             workloads: &options.workload,
@@ -209,6 +211,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             nodes: options.nodes,
             has_upgrade: options.upgrade_to.is_some(),
         },
+        registry,
     )?;
     if let Some(name) = strategies.iter().find(|it| it.needs_leases()).map(|it| it.name)
         && !options.strategy.is_empty()
@@ -226,31 +229,30 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     if options.crash_points && !field.has_kind(FaultKind::Power) {
         return Err(Failure::Usage(format!(
             "--crash-points needs the fault power; add it to --nemesis, or see why it is impossible with `splitbrain run {} --nemesis power`",
-            catalog::reference(system)
+            catalog::reference(&system)
         )));
     }
-    splitbrain_nemesis::node::Node::display_from(
-        system
-            .spec()
-            .map_or(1, splitbrain_systems::SystemSpec::first_node),
-    );
+    splitbrain_nemesis::node::Node::display_from(system.spec().first_node());
     let subject = match mutant {
         Some(mutant) => format!("{}/{}", system.name(), mutant.name),
         None => system.name().to_owned(),
     };
     let plain = plain_name(&subject);
     let named_system = asked_for.filter(|_| named.is_none()).unwrap_or(system.name());
-    let test = config::configure(TestOptions {
-        system: Some(named_system.to_owned()),
-        nodes: Some(field.sizes[0]),
-        workload: field.usual_workload().map(|it| it.name.to_owned()),
-        failover_time: options.failover_time,
-        upgrade_to: options.upgrade_to.clone(),
-        build: options.build.clone(),
-        ..settings
-    })?;
+    let test = config::configure(
+        TestOptions {
+            system: Some(named_system.to_owned()),
+            nodes: Some(field.sizes[0]),
+            workload: field.usual_workload(registry).map(|it| it.name.to_owned()),
+            failover_time: options.failover_time,
+            upgrade_to: options.upgrade_to.clone(),
+            build: options.build.clone(),
+            ..settings
+        },
+        registry,
+    )?;
     let mut scale = TimeScale::of(&test)?;
-    let groups = groups::Groups::new(test.clone(), &field, catalog::faults(&options.nemesis)?.variants)?;
+    let groups = groups::Groups::new(test.clone(), &field, registry.faults(&options.nemesis)?.variants)?;
     let is_scoped = groups.as_ref().is_some_and(groups::Groups::is_exclusive);
     if is_scoped && (options.crash_points || !options.strategy.is_empty()) {
         return Err(Failure::Usage(
@@ -264,15 +266,14 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
     }
     let groups = groups.filter(|_| !options.crash_points && options.strategy.is_empty());
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
-    let is_server = system
-        .spec()
-        .is_some_and(|file| file.as_maelstrom().is_none() && !file.has_suite());
+    let is_server =
+        system.spec().has_file() && system.spec().as_maelstrom().is_none() && !system.spec().has_suite();
     let may_be_slow =
         is_server && scale.adapts() && scale.failover_time.is_none_or(|time| time >= SLOW_FAILOVER);
     let governor = Governor::new(options.speed, may_be_slow)?;
     store::check_writable(&options.store)?;
     let corpus = options.corpus.clone();
-    let memory = corpus.unwrap_or_else(|| memory(&options.store, &catalog::distinct(system, &subject)));
+    let memory = corpus.unwrap_or_else(|| memory(&options.store, &registry.distinct(&system, &subject)));
     let corpus = match options.unguided {
         true => Corpus::new(&subject),
         false => Corpus::open(&memory, &subject)?,
@@ -326,7 +327,7 @@ pub fn hunt(options: &HuntOptions) -> Result<Exit> {
             search.tidy();
         })?,
     };
-    finish::finish(options, search, subject, build, stop)
+    finish::finish(options, search, subject, build, stop, registry)
 }
 
 /// The faults that narrow a hunt. `all` does not, because it is the default.
@@ -347,9 +348,14 @@ pub(crate) fn named_faults(faults: &[String]) -> Result<&[String]> {
 ///
 /// # Errors
 /// [`Failure::Usage`], with what to write instead.
-pub(crate) fn check(system: &dyn System, faults: &[String], budget: Span) -> Result<()> {
-    config::reject_bare_actions(faults, system)?;
-    let faults = catalog::faults(named_faults(faults)?)?;
+pub(crate) fn check(
+    system: &TestedSystem,
+    faults: &[String],
+    budget: Span,
+    registry: &Registry,
+) -> Result<()> {
+    config::reject_bare_actions(faults, system, registry)?;
+    let faults = registry.faults(named_faults(faults)?)?;
     let corruptions = corruption::Corruptions::new(&faults.variants);
     let unsuited = faults
         .kinds

@@ -15,11 +15,9 @@ pub(super) struct Omitted {
 }
 
 pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
-    let (system, properties) = (field.system, field.system.properties());
+    let (system, properties) = (field.system.clone(), field.system.properties());
     // The advice is about system files.
-    let Some(file) = system.spec() else {
-        return Vec::new();
-    };
+    let file = system.spec();
     let has_any = |kinds: &[FaultKind]| kinds.iter().any(|kind| field.has_kind(*kind));
     let has_episodes = times.has_episodes(field, field.sizes[0]);
     let has_leader = has_episodes && properties.has_leader;
@@ -85,6 +83,7 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn a_strategy_is_listed_with_the_setting_that_enables_it() {

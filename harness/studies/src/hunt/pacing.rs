@@ -234,6 +234,7 @@ fn usual(times_ms: &[u64]) -> Option<u64> {
 mod tests {
     use splitbrain_nemesis::schedule::{EventKind, FaultKind, Intervals, Schedule, ScheduledFault, Trigger};
     use splitbrain_reports::results::FaultRecord;
+    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
     use crate::config::configure;
@@ -241,7 +242,7 @@ mod tests {
 
     fn pacing(system: &str) -> (Pacing, Field) {
         let options = TestOptions::from_command(&format!("splitbrain run --system {system}")).unwrap();
-        let scale = TimeScale::of(&configure(options).unwrap()).unwrap();
+        let scale = TimeScale::of(&configure(options, &Registry::default()).unwrap()).unwrap();
         let field = Field {
             kinds: vec![(FaultKind::Kill, 1)],
             ..Field::unrestricted(system)

@@ -8,20 +8,26 @@ use splitbrain_systems::{System, SystemSpec};
 
 use super::trial::Trial;
 use crate::workload::Random;
+use splitbrain_systems::TestedSystem;
 
 const FLAG: &str = "option";
 const FAILED_STARTS_MAX: u32 = 2;
 
 /// The options that vary, each with its values besides the default.
 #[derive(Debug, Default)]
-pub(super) struct Swarm(BTreeMap<&'static str, Vec<String>>);
+pub(super) struct Swarm(BTreeMap<String, Vec<String>>);
 
 impl Swarm {
     /// The lists of a system's file, except those of the `fixed` options, which are given as `NAME=VALUE`.
-    pub(super) fn new(system: &'static dyn System, fixed: &[String]) -> Self {
-        let mut lists = system.spec().map(SystemSpec::swarm_options).unwrap_or_default();
+    pub(super) fn new(system: &TestedSystem, fixed: &[String]) -> Self {
+        let mut lists = system.spec().swarm_options();
         lists.retain(|name, _| !fixed.iter().any(|option| option.split('=').next() == Some(name)));
-        Self(lists)
+        Self(
+            lists
+                .into_iter()
+                .map(|(name, values)| (name.to_owned(), values))
+                .collect(),
+        )
     }
 
     /// Gives each option one of its values or its default, all equally often.
@@ -139,6 +145,7 @@ pub(super) fn with_options(trial: &Trial, reason: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::config::registry::Registry;
     use std::collections::BTreeSet;
 
     use super::*;
@@ -154,7 +161,9 @@ mod tests {
             ..Trial::default()
         };
         let lists = [("size", vec!["1".to_owned()]), ("batch", vec!["0".to_owned()])];
-        let mut starts = Starts::new(&Swarm(lists.into()));
+        let mut starts = Starts::new(&Swarm(
+            lists.map(|(name, values)| (name.to_owned(), values)).into(),
+        ));
         assert!(starts.untested().unwrap().contains("tested batch=0 or size=1;"));
         starts.learn(&with(&["size=1"]), true);
         starts.learn(&with(&["size=1", "batch=0"]), false);
@@ -171,14 +180,14 @@ mod tests {
 
     #[test]
     fn every_value_and_the_default_are_drawn_unless_the_user_has_set_the_option() {
-        let etcd = catalog::system("etcd").unwrap();
+        let etcd = Registry::default().system("etcd").unwrap();
         let fixed = [
             "experimental-compaction-batch-limit=5",
             "value-bytes-max=0",
             "compaction=true",
             "progress-requests=true",
         ];
-        let swarm = Swarm::new(etcd, &fixed.map(str::to_owned));
+        let swarm = Swarm::new(&etcd, &fixed.map(str::to_owned));
         let mut random = Random::new(1, "swarm");
         let draw = |_| {
             let mut trial = Trial::default();

@@ -34,7 +34,7 @@ pub(super) fn rate(trial: &Trial, field: &Field) -> Option<f64> {
                 .workloads
                 .iter()
                 .find(|it| Some(it.name) == trial.workload())?;
-            usual_rate(field.system, workload, None)
+            usual_rate(&field.system, workload, None)
         }
     }
 }
@@ -91,6 +91,7 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn the_rate_halves_after_an_overload_but_never_below_what_was_sustained() {

@@ -17,9 +17,9 @@ pub(crate) const UNTESTED_FAULTS: &str = "untested-faults";
 #[derive(Debug, Default)]
 pub(super) struct Untested {
     /// The read modes without a decided claim in a complete run.
-    pub(super) read_modes: Vec<&'static str>,
+    pub(super) read_modes: Vec<String>,
     /// Those that no such run has tested with a fault.
-    modes_without_faults: Vec<&'static str>,
+    modes_without_faults: Vec<String>,
     /// Whether the hunt injects faults, so that a run without one does not test its workload.
     needs_faults: bool,
     /// The workloads without a complete run.
@@ -90,7 +90,7 @@ impl Untested {
             .iter()
             .filter(|it| it.verdict != ClaimVerdict::Unknown);
         let decided = BTreeSet::from_iter(decided.flat_map(|it| it.read_mode.split(JOINT)));
-        self.read_modes.retain(|mode| !decided.contains(mode));
+        self.read_modes.retain(|mode| !decided.contains(mode.as_str()));
         let reason = |it: &FaultRecord| Some((it.kind.clone(), it.no_effect.clone()?));
         self.no_effect.extend(results.faults.iter().filter_map(reason));
         let effective = results
@@ -100,7 +100,8 @@ impl Untested {
         let effective = BTreeSet::from_iter(effective.map(|it| it.kind.as_str()));
         if !self.needs_faults || !effective.is_empty() {
             self.workloads.retain(|name| Some(*name) != workload);
-            self.modes_without_faults.retain(|mode| !decided.contains(mode));
+            self.modes_without_faults
+                .retain(|mode| !decided.contains(mode.as_str()));
         }
         self.kinds.retain(|kind| {
             !effective.contains(kind.name()) || *kind == FaultKind::Upgrade && !has_upgraded_all(results)
@@ -110,7 +111,11 @@ impl Untested {
     pub(super) fn gaps(&self) -> Vec<Gap> {
         let kinds = Vec::from_iter(self.requested_kinds().map(FaultKind::name));
         let of_names = [
-            ("read mode", &self.read_modes, "read-mode"),
+            (
+                "read mode",
+                &Vec::from_iter(self.read_modes.iter().map(String::as_str)),
+                "read-mode",
+            ),
             ("fault", &kinds, "nemesis"),
             ("workload", &self.workloads, "workload"),
         ];
@@ -202,6 +207,7 @@ fn has_upgraded_all(results: &RunResults) -> bool {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::assessment::{Finding, FindingKind};
+    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
     use crate::samples;
@@ -235,7 +241,7 @@ mod tests {
     fn a_gap_stays_open_until_a_complete_run_closes_it() {
         use FaultKind::{Kill, Pause, Power};
         let mut untested = Untested {
-            read_modes: vec!["a", "b"],
+            read_modes: vec!["a".to_string(), "b".to_string()],
             workloads: vec!["set"],
             kinds: vec![Kill, Pause, Power],
             requested: vec![Kill, Power],
@@ -310,7 +316,7 @@ mod tests {
     #[test]
     fn a_run_without_faults_does_not_test_a_workload() {
         let mut untested = Untested {
-            modes_without_faults: vec!["a"],
+            modes_without_faults: vec!["a".to_string()],
             needs_faults: true,
             workloads: vec!["set"],
             ..Untested::default()

@@ -24,6 +24,7 @@ use crate::fetch;
 use crate::merged::Merged;
 use crate::names;
 use crate::output::{self, Table};
+use splitbrain_runner::config::registry::Registry;
 
 /// The options of `known-bugs`.
 #[derive(Args, Clone, Debug)]
@@ -94,7 +95,7 @@ struct Found {
 ///
 /// # Errors
 /// If there is no such bug, or a run cannot be started.
-pub fn known_bugs(options: &KnownBugsOptions) -> Result<Exit> {
+pub fn known_bugs(options: &KnownBugsOptions, registry: &Registry) -> Result<Exit> {
     if options.bugs.is_empty() {
         output::print(&if options.json {
             listed()
@@ -106,7 +107,7 @@ pub fn known_bugs(options: &KnownBugsOptions) -> Result<Exit> {
     let wanted: Vec<&KnownBug> = (options.bugs.iter()).map(|id| named(id)).collect::<Result<_>>()?;
     let mut worst = Exit::Pass;
     for bug in wanted {
-        let found = find(bug, options)?;
+        let found = find(bug, options, registry)?;
         output::print(&match options.json {
             true => json(&found),
             false => prose(&found, output::width()),
@@ -127,9 +128,9 @@ fn named(id: &str) -> Result<&'static KnownBug> {
 }
 
 /// Runs the affected version until it breaks its promise, and the other one as often.
-fn find(bug: &KnownBug, options: &KnownBugsOptions) -> Result<Found> {
+fn find(bug: &KnownBug, options: &KnownBugsOptions, registry: &Registry) -> Result<Found> {
     for version in [bug.affected, bug.unaffected] {
-        fetch::provide(catalog::system(&bug.system_in(version))?)?;
+        fetch::provide(&registry.system(&bug.system_in(version))?)?;
     }
     let mut merged = Merged::default();
     let mut run = |version: &str, told: &[&str], seed: u64| {
@@ -350,13 +351,13 @@ mod tests {
                     )
                 });
                 let name = bug.system_in(version);
-                let system = catalog::system(&name).unwrap();
-                let is_released = system.properties().release.is_some()
-                    || system.spec().is_some_and(|file| file.install.is_some());
+                let system = Registry::default().system(&name).unwrap();
+                let is_released = system.properties().release.is_some() || system.spec().install.is_some();
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");
-                let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+                let test =
+                    configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
                 assert_eq!(test.system, name);
             }
         }

@@ -11,6 +11,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::simulate::{self, SimulateOptions, Watcher};
 use crate::units::Timing;
+use splitbrain_runner::config::registry::Registry;
 
 /// An attempt that is over.
 #[derive(Clone, Debug)]
@@ -60,10 +61,10 @@ impl<'a> Hunter<'a> {
     }
 
     /// Looks for the bug in fresh seeds of the simulator.
-    pub(super) fn in_simulator(&self, target: &Target, number: u32) -> Result<Attempt> {
+    pub(super) fn in_simulator(&self, target: &Target, number: u32, registry: &Registry) -> Result<Attempt> {
         let options = SimulateOptions::parse(target.simulator_args().iter().map(String::as_str));
         let options = options.map_err(|error| Failure::host(format!("{}: {error}", target.name())))?;
-        let campaign = options.campaign()?;
+        let campaign = options.campaign(registry)?;
         let first = self.first_seed(number);
         let finding = simulate::hunt(&campaign, first..first + self.plan.seeds, &Unwatched);
         let mut attempt = Attempt {
@@ -128,11 +129,12 @@ impl<'a> Hunter<'a> {
     fn run(&self, target: &Target, seed: u64) -> Result<RunResults> {
         let mut command = run_command()?;
         let timing = match (self.plan.timing, target.nemesis) {
-            (Timing::Targeted, Some(nemesis)) if nemesis != "none" => &["--timing", "targeted"][..],
-            _ => &[],
+            (_, None | Some("none")) => &[][..],
+            (Timing::Targeted, _) => &["--timing", "targeted"],
+            (Timing::Scheduled, _) => &["--timing", "scheduled"],
         };
         command
-            .args(["--system", target.system])
+            .args(["--system", &target.system])
             .args(["--nemesis", target.nemesis.unwrap_or("none")])
             .args(timing)
             .args([

@@ -13,13 +13,14 @@ use self::table::Row;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
+use splitbrain_runner::config::registry::Registry;
 
 /// Runs the clean system and its mutants, and prints the detection table.
 ///
 /// # Errors
 /// If the options name something unknown, or a run cannot be started.
-pub fn mutants(options: &MutantsOptions) -> Result<Exit> {
-    let plan = options.plan()?;
+pub fn mutants(options: &MutantsOptions, registry: &Registry) -> Result<Exit> {
+    let plan = options.plan(registry)?;
     let hunter = Hunter::new(&plan);
     let mut rows = Vec::new();
     for target in &plan.targets {
@@ -33,7 +34,7 @@ pub fn mutants(options: &MutantsOptions) -> Result<Exit> {
             ));
             let attempt = match target.venue {
                 Venue::Processes => hunter.in_processes(target, number)?,
-                Venue::Simulator => hunter.in_simulator(target, number)?,
+                Venue::Simulator => hunter.in_simulator(target, number, registry)?,
             };
             output::note(&format!("{}: {}", target.name(), attempt.describe()));
             attempts.push(attempt);

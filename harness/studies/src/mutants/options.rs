@@ -10,6 +10,8 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::simulate::{self, simulated_systems};
 use crate::units::{Span, Timing};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 /// The faults that the clean system is run under.
 const CLEAN_NEMESIS: &str = "partition,kill,pause";
@@ -61,7 +63,7 @@ pub struct MutantsOptions {
 /// One row of the table to be.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
-    pub(super) system: &'static str,
+    pub(super) system: String,
     /// None is the clean system.
     pub(super) mutant: Option<MutantInfo>,
     /// The mutant whose recipe the clean system is run by, where that judges it by a stricter claim than its own: what
@@ -130,9 +132,9 @@ impl Target {
 }
 
 impl MutantsOptions {
-    pub(super) fn plan(&self) -> Result<Plan> {
-        let system = catalog::system(&self.system)?;
-        if system.spec().is_some() {
+    pub(super) fn plan(&self, registry: &Registry) -> Result<Plan> {
+        let system = registry.system(&self.system)?;
+        if system.spec().has_file() {
             let text = format!(
                 "a system file has no mutants; test it with `splitbrain hunt {}`",
                 self.system
@@ -157,7 +159,7 @@ impl MutantsOptions {
                 system.name()
             )));
         }
-        let mut targets = self.all_targets(system);
+        let mut targets = self.all_targets(&system);
         if !self.only.is_empty() {
             let known = system.properties().mutants.iter().map(|mutant| mutant.name);
             let known: Vec<&str> = ["clean"].into_iter().chain(known).collect();
@@ -201,9 +203,9 @@ impl MutantsOptions {
     }
 
     /// The clean system, in each venue, and every mutant.
-    fn all_targets(&self, system: &'static dyn System) -> Vec<Target> {
+    fn all_targets(&self, system: &TestedSystem) -> Vec<Target> {
         let target = |mutant: Option<MutantInfo>, venue, nemesis| Target {
-            system: system.name(),
+            system: system.name().to_owned(),
             mutant,
             control_of: None,
             venue,
@@ -242,7 +244,7 @@ mod tests {
     /// Also where a bug is looked for elsewhere than its recipe says, clients ask for what shows it.
     #[test]
     fn a_recipe_says_what_clients_ask_for_in_the_simulator() {
-        let raft = catalog::system("raft").unwrap();
+        let raft = Registry::default().system("raft").unwrap();
         let words = |venue| {
             let mutant = MutantInfo {
                 venue,
@@ -250,7 +252,7 @@ mod tests {
                 ..raft.properties().mutants[0]
             };
             let target = Target {
-                system: "raft",
+                system: "raft".to_string(),
                 mutant: Some(mutant),
                 control_of: None,
                 venue: Venue::Simulator,

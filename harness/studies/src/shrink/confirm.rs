@@ -6,6 +6,7 @@ use super::setup::Setup;
 use super::trial::{Best, Trials, empty_step};
 use crate::executor::retention::remove;
 use crate::output;
+use splitbrain_runner::config::registry::Registry;
 
 /// A smaller run that stands, and how often it failed in fresh runs.
 struct Confirmed {
@@ -305,8 +306,8 @@ pub(super) mod tests {
         interrupted_after: u32,
         store: Option<&Path>,
     ) -> Option<(End, Trials)> {
-        let test = configure(TestOptions::from_command(command).unwrap()).unwrap();
-        let whole = Setup::new(&test, test.schedule.clone());
+        let test = configure(TestOptions::from_command(command).unwrap(), &Registry::default()).unwrap();
+        let whole = Setup::new(&test, test.faults.schedule.clone());
         let fake = Fake {
             store: store.map(Path::to_owned),
             random: Random::new(seed, "runs"),
@@ -354,73 +355,73 @@ pub(super) mod tests {
     }
 
     fn faults(setup: &Setup) -> usize {
-        setup.test().schedule.events.len()
+        setup.schedule().events.len()
     }
 
     #[test]
     fn varied_options_return_to_their_defaults_unless_the_failure_needs_them() {
         let options = "snapshot-count=50,experimental-compaction-batch-limit=10,election-timeout=700";
         let command = format!("{WHOLE} --system etcd --option {options}");
-        let needs: Rate = |setup| setup.test().options.contains_key("snapshot-count").into();
+        let needs: Rate = |setup| setup.setting("snapshot-count").is_some().into();
         let (_, trials) = shrunk_from(&command, (needs, 1), HOURS, u32::MAX, None).unwrap();
-        let kept: Vec<_> = trials.best.setup.test().options.keys().collect();
-        assert_eq!(kept, ["election-timeout", "snapshot-count"]);
+        let kept: Vec<_> = trials.best.setup.options(None).option;
+        assert_eq!(
+            Vec::from_iter(kept.iter().filter_map(|it| it.split('=').next())),
+            ["election-timeout", "snapshot-count"]
+        );
     }
 
     #[test]
     fn what_always_fails_is_shrunk_to_what_it_needs() {
         // A fault, two keys and four clients of three nodes are needed.
         let needs = |setup: &Setup| {
-            let test = setup.test();
             let is_enough =
-                faults(setup) >= 1 && test.mix.keys >= 2 && test.concurrency >= 4 && test.nodes.len() >= 3;
+                faults(setup) >= 1 && setup.keys() >= 2 && setup.clients() >= 4 && setup.voters() >= 3;
             f64::from(u8::from(is_enough))
         };
         let (end, trials) = without_end(needs, 1);
         assert_eq!(end, End::Minimal);
-        let test = trials.best.setup.test();
+        let test = &trials.best.setup;
         assert_eq!(
-            (
-                faults(&trials.best.setup),
-                test.nodes.len(),
-                test.read_modes.len()
-            ),
+            (faults(&trials.best.setup), test.voters(), test.read_modes().len()),
             (1, 3, 1)
         );
         // Found by bisection, to within what is worth its runs.
-        assert!((2..=3).contains(&test.mix.keys), "{}", test.mix.keys);
-        assert!((4..=5).contains(&test.concurrency), "{}", test.concurrency);
+        assert!((2..=3).contains(&test.keys()), "{}", test.keys());
+        assert!((4..=5).contains(&test.clients()), "{}", test.clients());
         assert_eq!(trials.fresh, Some(Tally { failed: 6, of: 6 }));
     }
 
     #[test]
     fn a_whole_that_never_fails_smaller_stays_as_it_is() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let rate = |setup: &Setup| {
-            let test = setup.test();
-            let whole = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
-            let is_whole = (&test.schedule, &test.nodes) == (&whole.schedule, &whole.nodes)
-                && (test.concurrency, test.time_limit) == (60, whole.time_limit);
+            let whole = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+            let is_whole = (setup.schedule(), setup.voters())
+                == (
+                    &whole.faults.schedule.clone().without_waits(),
+                    whole.cluster.nodes.len(),
+                )
+                && (setup.clients(), setup.time_limit()) == (60, whole.load.time_limit);
             f64::from(u8::from(
-                is_whole && test.mix.keys == 64 && test.rate.is_none() && test.read_modes.len() == 6,
+                is_whole && setup.keys() == 64 && setup.rate().is_none() && setup.read_modes().len() == 6,
             ))
         };
-        assert!(test.schedule.events.len() > 1 && test.read_modes.len() == 6);
+        assert!(test.faults.schedule.events.len() > 1 && test.read_modes.len() == 6);
         let (end, trials) = without_end(rate, 1);
         assert_eq!((end, trials.fresh), (End::Minimal, None));
-        assert_eq!(trials.best.setup.test().concurrency, 60);
+        assert_eq!(trials.best.setup.clients(), 60);
     }
 
     /// A system that fails the less often the less there is of a run: without its faults, and with few clients, only by luck.
     fn fading(setup: &Setup) -> f64 {
-        let test = setup.test();
         let mut rate = 0.98;
         for is_gone in [
             faults(setup) == 0,
-            test.mix.keys < 8,
-            test.concurrency < 12,
-            test.nodes.len() < 5,
-            test.time_limit.as_millis() < 4_000,
+            setup.keys() < 8,
+            setup.clients() < 12,
+            setup.voters() < 5,
+            setup.time_limit().as_millis() < 4_000,
         ] {
             rate *= if is_gone { 0.55 } else { 1.0 };
         }
@@ -429,7 +430,7 @@ pub(super) mod tests {
 
     /// A bug that needs a fault and a few clients, and then always shows.
     fn plain(setup: &Setup) -> f64 {
-        let is_enough = faults(setup) > 0 && setup.test().concurrency >= 6;
+        let is_enough = faults(setup) > 0 && setup.clients() >= 6;
         if is_enough { 0.98 } else { 0.05 }
     }
 

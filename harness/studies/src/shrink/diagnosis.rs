@@ -21,7 +21,7 @@ const FAULT_MS: u64 = 3_000;
 /// The runs to try before the original, each with a description: each fault that the summary names, all of those, the same
 /// repeated, and everything up to the first anomaly.
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
-    let schedule = &stored.test.schedule;
+    let schedule = &stored.test.faults.schedule;
     let has_triggers = schedule.triggers().next().is_some();
     let Some(run) = RunDirectory::open(&stored.path)
         .ok()
@@ -102,30 +102,34 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn the_named_fault_is_tried_alone_and_repeated_before_the_start_of_the_run() {
         let command = "splitbrain run --nemesis partition,kill --time-limit 60s --seed 9";
-        let test = configure(TestOptions::from_command(command).unwrap()).unwrap();
-        let (whole, fault) = (Setup::new(&test, test.schedule.clone()), &test.schedule.events[2]);
+        let test = configure(TestOptions::from_command(command).unwrap(), &Registry::default()).unwrap();
+        let (whole, fault) = (
+            Setup::new(&test, test.faults.schedule.clone()),
+            &test.faults.schedule.events[2],
+        );
         let candidates = of(&whole, &[2], Some(fault.stop_ms), false);
-        let [once, repeated, prefix] = [0, 1, 2].map(|at| candidates[at].1.test());
-        assert_eq!([once, repeated].map(|it| it.schedule.events.len()), [1, 4]);
+        let [once, repeated, prefix] = [0, 1, 2].map(|at| &candidates[at].1);
+        assert_eq!([once, repeated].map(|it| it.schedule().events.len()), [1, 4]);
         assert_eq!(
             (
-                once.schedule.events[0].variant,
-                once.schedule.events[0].duration()
+                once.schedule().events[0].variant,
+                once.schedule().events[0].duration()
             ),
             (fault.variant, fault.duration())
         );
-        assert!(prefix.time_limit.as_millis() <= fault.stop_ms + 1_100);
+        assert!(prefix.time_limit().as_millis() <= fault.stop_ms + 1_100);
         assert!(of(&whole, &[], None, false).is_empty());
         let several = of(&whole, &[1, 2], None, false);
         let variants =
-            |at: usize| Vec::from_iter(several[at].1.test().schedule.events.iter().map(|it| it.variant));
+            |at: usize| Vec::from_iter(several[at].1.schedule().events.iter().map(|it| it.variant));
         assert_eq!(
             [variants(0), variants(1)],
-            [[fault.variant], [test.schedule.events[1].variant]]
+            [[fault.variant], [test.faults.schedule.events[1].variant]]
         );
     }
 }

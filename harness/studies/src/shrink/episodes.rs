@@ -21,7 +21,7 @@ const CANDIDATES: [(Range<usize>, u32); 4] = [(0..1, 3), (0..1, 12), (1..2, 12),
 
 /// The repeated episodes to try instead of the whole run, each with a description.
 pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
-    let schedule = &stored.test.schedule;
+    let schedule = &stored.test.faults.schedule;
     let is_eligible = schedule.triggers().next().is_some() && schedule.repeat.is_none();
     let Some(last) = preceding_fault(&stored.results).filter(|_| is_eligible) else {
         return Vec::new();

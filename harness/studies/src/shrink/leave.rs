@@ -19,6 +19,7 @@ use crate::report::write::store_results;
 use crate::rerun;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
+use splitbrain_runner::config::registry::Registry;
 
 /// The record of how a run was made smaller, in its folder.
 const RECORD: &str = "shrunk.json";
@@ -34,11 +35,11 @@ pub(super) struct Found {
 ///
 /// # Errors
 /// [`Failure::Host`] if it cannot be written.
-pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shrunk> {
+pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found, registry: &Registry) -> Result<Shrunk> {
     let best = &found.trials.best;
     move_run(&best.folder, folder)?;
     tidy(folder);
-    let (run, test) = update_paths(folder, Some(stored.path.clone()))?;
+    let (run, test) = update_paths(folder, Some(stored.path.clone()), registry)?;
     let mut results = best.results.clone();
     results.command.clone_from(&test.command);
     let shrunk = record(stored, found, &run, &test);
@@ -46,7 +47,7 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found) -> Result<Shr
     store_results(&run, &results)?;
     let json = serde_json::to_string_pretty(&shrunk).expect("a record is plain data") + "\n";
     RunDirectory::write(&folder.join(RECORD), json.as_bytes())?;
-    if let Err(failure) = redraw(&run, &results) {
+    if let Err(failure) = redraw(&run, &results, registry) {
         // The page is only another form of what is kept.
         output::note(&format!("error: {failure}"));
     }
@@ -75,7 +76,7 @@ fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Test) -> Sh
     });
     // A repeated schedule with triggers is confirmed even if it has lost neither a fault nor an option.
     let setup = &trials.best.setup;
-    let may_differ = !(setup.is_repeated() && setup.has_triggers()) || test.options != stored.test.options;
+    let may_differ = !(setup.is_repeated() && setup.has_triggers()) || test.settings != stored.test.settings;
     Shrunk {
         splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
         from: stored.path.clone(),
@@ -88,10 +89,10 @@ fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Test) -> Sh
         subject,
         target: shown.expect("what is left shows the bug"),
         counted: trials.bug.to_string(),
-        events: crate::report::scenario::describe_faults(&trials.best.results, &test.schedule),
+        events: crate::report::scenario::describe_faults(&trials.best.results, &test.faults.schedule),
         before: Size::of(&stored.test, &stored.results, was),
         after: Size::of(test, &trials.best.results, run),
-        repetitions: test.schedule.repeat.filter(|times| times.get() > 1),
+        repetitions: test.faults.schedule.repeat.filter(|times| times.get() > 1),
         whole: trials.whole,
         same_nodes: found.origin == Origin::SameNodes,
         from_diagnosis: matches!(found.origin, Origin::Diagnosis | Origin::Episode),
@@ -102,7 +103,7 @@ fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Test) -> Sh
         is_smaller: Some(
             trials.fresh.is_some() && may_differ
                 || found.origin == Origin::Diagnosis
-                || test.schedule.once().events.len() < stored.test.schedule.once().events.len(),
+                || test.faults.schedule.once().events.len() < stored.test.faults.schedule.once().events.len(),
         ),
         end: found.end,
         runs: trials.bench.player.runs(),

@@ -173,6 +173,7 @@ fn choose(bugs: &[Bug], failed: &mut Vec<Best>, of: u32) -> Option<Measured> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::config::registry::Registry;
     use std::path::PathBuf;
 
     use splitbrain_nemesis::schedule::Schedule;
@@ -185,7 +186,11 @@ mod tests {
     use crate::shrink::target::tests::{breaking, target};
 
     fn run(number: u32, targets: &[Target]) -> Best {
-        let test = configure(TestOptions::from_command("splitbrain run --seed 1").unwrap()).unwrap();
+        let test = configure(
+            TestOptions::from_command("splitbrain run --seed 1").unwrap(),
+            &Registry::default(),
+        )
+        .unwrap();
         Best {
             setup: Setup::new(&test, Schedule::default()),
             results: breaking(targets),

@@ -47,7 +47,7 @@ use self::measure::Measured;
 use self::player::{Player, Stop};
 use self::progress::Progress;
 use self::record::End;
-use self::setup::Setup;
+pub(crate) use self::setup::Setup;
 use self::start::Whole;
 use self::stored::Stored;
 use self::trial::{Bench, Trials};
@@ -61,6 +61,7 @@ use crate::store::{self, new_entry};
 use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 /// Where the runs on trial are kept meanwhile, and other failures for good, in the folder of the result.
 const TRIED: &str = "tried";
@@ -117,7 +118,7 @@ pub struct ShrinkOptions {
 
 impl ShrinkOptions {
     fn budget(&self, stored: &Stored) -> Span {
-        let derived = Span(stored.test.time_limit.0 * BUDGET_RUNS).max(BUDGET_MIN);
+        let derived = Span(stored.test.load.time_limit.0 * BUDGET_RUNS).max(BUDGET_MIN);
         self.time_limit.unwrap_or(derived)
     }
 
@@ -150,7 +151,7 @@ impl ShrinkOptions {
 ///
 /// # Errors
 /// If it is no run that broke a claim, or cannot be run here.
-pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
+pub fn shrink(options: &ShrinkOptions, registry: &Registry) -> Result<Exit> {
     if options.times == Some(0) || options.time_limit.is_some_and(|budget| budget.0.is_zero()) {
         let name = if options.times == Some(0) {
             "runs"
@@ -159,17 +160,17 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         };
         return Err(Failure::Usage(format!("--{name} must be more than 0")));
     }
-    let mut stored = Stored::open(&options.run)?;
+    let mut stored = Stored::open(&options.run, registry)?;
     crate::system_files::restore(
         &mut stored.test,
         &store::RunDirectory::open(&stored.path)?,
         &stored.path,
     )?;
-    crate::repro::note_upgrade_file(&stored.test);
+    crate::repro::note_upgrade_file(&stored.test.options);
     sought(options, &stored)?;
     let speeds = stored.speeds(options.speed)?;
     splitbrain_nemesis::node::Node::display_from(stored.test.first_node());
-    if options.same_nodes && stored.test.schedule.events.is_empty() {
+    if options.same_nodes && stored.test.faults.schedule.events.is_empty() {
         return Err(Failure::Input(format!(
             "{} had no faults; omit --same-nodes",
             options.run.display()
@@ -188,7 +189,7 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
     let known = findings.map(|it| Bug::of_finding(it, &stored.results).widened(options.scope()));
     let bench = Bench::new(Box::new(player), Progress::start(), name, known.collect());
     bench.progress.say(&format!("seed {}", stored.test.seed));
-    if wait >= LONG_WAIT && stored.test.spec().is_some() {
+    if wait >= LONG_WAIT && stored.test.spec().has_file() {
         let note = format!(
             "note: each failing run waits about {} for a recovery; to shorten that, shrink a new run \
              of the test with a lower --recovery-time",
@@ -196,24 +197,14 @@ pub fn shrink(options: &ShrinkOptions) -> Result<Exit> {
         );
         bench.progress.say(&output::wrap(&note, output::width()));
     }
-    look(options, &stored, &speeds, &folder, bench).inspect_err(|_| tidy(&folder))
+    look(options, &stored, &speeds, &folder, bench, registry).inspect_err(|_| tidy(&folder))
 }
 
 /// The first smaller tests that shrinking this run would try. Their schedule files do not exist yet.
-pub(crate) fn first_trials(run: &Path) -> Result<Vec<Test>> {
-    let stored = Stored::open(run)?;
+pub(crate) fn first_trials(run: &Path, registry: &Registry) -> Result<Vec<Setup>> {
+    let stored = Stored::open(run, registry)?;
     let parts = [diagnosis::candidates(&stored), episodes::candidates(&stored)].concat();
-    let test = |(_, setup): &(String, Setup)| {
-        let mut test = setup.test().clone();
-        test.schedule_file = Some(PathBuf::new());
-        test
-    };
-    Ok(parts.iter().map(test).collect())
-}
-
-/// How long the load of a test probably lasts, in real time.
-pub(crate) fn expected_load(test: &Test) -> Duration {
-    Setup::new(test, test.schedule.clone()).expected()
+    Ok(parts.into_iter().map(|(_, setup)| setup).collect())
 }
 
 /// Measures, tries, and leaves what was found.
@@ -223,10 +214,11 @@ fn look(
     speeds: &[Speed],
     folder: &Path,
     mut bench: Bench,
+    registry: &Registry,
 ) -> Result<Exit> {
     let measured = choose_speed(speeds, |speed| {
         let mut stored = stored.clone();
-        stored.test.speed = speed;
+        stored.test = stored.test.at_speed(speed);
         measure(options, &stored, &mut bench)
     });
     let whole = match measured {
@@ -255,7 +247,7 @@ fn look(
             return Err(Failure::Usage(format!(
                 "a budget of {} is too short for one run: the load alone takes {}{wait}; run `splitbrain shrink` with a larger --budget",
                 options.budget(stored),
-                stored.test.time_limit
+                stored.test.load.time_limit
             )));
         }
         Err(Stop::Failed(failure)) => return Err(failure),
@@ -283,7 +275,7 @@ fn look(
     let (end, failure) = try_smaller(&mut trials);
     trials.bench.progress.finish();
     let found = Found { trials, end, origin };
-    let shrunk = leave(stored, folder, &found)?;
+    let shrunk = leave(stored, folder, &found, registry)?;
     output::print(&match options.json {
         true => serde_json::to_string(&shrunk).expect("a record is plain data") + "\n",
         false => {
@@ -432,7 +424,11 @@ mod tests {
 
     #[test]
     fn a_failure_that_is_rare_under_acceleration_is_shrunk_at_speed_one() {
-        let test = configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap();
+        let test = configure(
+            TestOptions::from_command("splitbrain run").unwrap(),
+            &Registry::default(),
+        )
+        .unwrap();
         let store = tempfile::tempdir().unwrap();
         let whole = |speed: Speed, failed| Whole {
             measured: Measured {
@@ -440,7 +436,7 @@ mod tests {
                 varies: false,
                 tally: Tally { failed, of: 3 },
                 best: Best {
-                    setup: Setup::new(&test, test.schedule.clone()),
+                    setup: Setup::new(&test, test.faults.schedule.clone()),
                     results: samples::run(&[]),
                     folder: store.path().join(speed.to_string()),
                 },

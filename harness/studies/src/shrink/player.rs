@@ -183,20 +183,18 @@ impl Play for Player {
     }
 
     fn arguments(&mut self, setup: &Setup, name: &str) -> Result<Vec<String>> {
-        let mut test = setup.test().clone();
-        name.clone_into(&mut test.name);
-        test.store.clone_from(&self.store);
+        let mut test = setup.original().clone();
         crate::system_files::keep_system(&mut test, &self.store)?;
-        if !test.schedule.events.is_empty() {
+        let mut file = None;
+        if !setup.schedule().events.is_empty() {
             self.setups += 1;
-            let path = self.store.join(format!("faults-{}.toml", self.setups));
-            RunDirectory::write(
-                &path,
-                schedule_file::to_toml(&test.schedule, &[], test.first_node()).as_bytes(),
-            )?;
-            test.schedule_file = Some(path);
+            let path = file.insert(self.store.join(format!("faults-{}.toml", self.setups)));
+            RunDirectory::write(path, setup.schedule_text().as_bytes())?;
         }
-        Ok(rerun::words(&test, test.has_all_read_modes))
+        let mut options = setup.options(file);
+        (options.name, options.store) = (Some(name.to_owned()), Some(self.store.clone()));
+        options.system.clone_from(&test.options.system);
+        Ok(options.words())
     }
 
     fn play(

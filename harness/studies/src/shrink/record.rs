@@ -48,7 +48,7 @@ pub struct Size {
 impl Size {
     /// Of a run that was judged.
     pub(super) fn of(test: &Test, results: &RunResults, folder: &RunDirectory) -> Self {
-        let faults = test.schedule.once().events;
+        let faults = test.faults.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {
             let keys: BTreeSet<_> = parsed.history.ops.iter().map(|op| op.key.0).collect();
@@ -60,17 +60,17 @@ impl Size {
                 .iter()
                 .map(|fault| fault.stop_ms.saturating_sub(fault.start_ms))
                 .sum(),
-            time_limit_ms: test.time_limit.as_millis(),
+            time_limit_ms: test.load.time_limit.as_millis(),
             keys,
             keys_at_once: match test.has_keys() {
-                true if test.has_default_load() => keys.unwrap_or(test.mix.keys),
-                true => test.mix.keys,
+                true if test.has_default_load() => keys.unwrap_or(test.load.mix.keys),
+                true => test.load.mix.keys,
                 false => 0,
             },
-            clients: test.concurrency,
+            clients: test.load.concurrency,
             read_modes: test.read_modes.len(),
-            rate: test.rate,
-            nodes: test.nodes.len(),
+            rate: test.load.rate,
+            nodes: test.cluster.nodes.len(),
             ops: results.ops.total,
             counterexample_ops: results.counterexample.as_ref().map(|found| found.ops.len()),
         }

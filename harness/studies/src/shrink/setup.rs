@@ -6,10 +6,15 @@ use std::time::Duration;
 use splitbrain_nemesis::schedule::{EventKind, Schedule};
 
 use super::timeline::Timeline;
+use crate::config::options::TestOptions;
 use crate::rerun;
+use crate::test_file::JudgedMode;
 use crate::test_file::Test;
 use crate::time_scale::{self, TimeScale};
+use crate::units::Concurrency;
 use crate::units::Span;
+use crate::workload::Layout;
+use std::path::PathBuf;
 
 /// A key that serves so many ops is never replaced by another.
 const OPS_PER_KEY_WITHOUT_END: u64 = 1_000_000_000_000;
@@ -23,52 +28,122 @@ const REPEAT_MAX: NonZeroU32 = NonZeroU32::new(64).unwrap();
 
 /// A run, as it would be started.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Setup {
-    test: Test,
+pub(crate) struct Setup {
+    /// The plan of the run that is being shrunk.
+    original: Test,
+    /// Its options, apart from the schedule and the time limit.
+    options: TestOptions,
+    read_modes: Vec<JudgedMode>,
+    schedule: Schedule,
+    time_limit: Span,
 }
 
 impl Setup {
     /// A stored run with its faults one by one, instead of how they were drawn.
-    pub(super) fn new(test: &Test, schedule: Schedule) -> Self {
-        let mut test = test.clone();
-        test.forget_how_faults_were_drawn();
-        test.schedule_file = None;
+    pub(crate) fn new(test: &Test, schedule: Schedule) -> Self {
+        let mut options = test.options_for_schedule(None);
         // Most of a long run comes after its violation.
-        test.stop_on_violation |= test.time_limit > LONG_RUN;
-        (test.nemesis, test.schedule) = (schedule.kinds(), schedule);
-        Self { test }
+        if test.load.time_limit > LONG_RUN {
+            options.stop_on_violation = Some(true);
+        }
+        Self {
+            original: test.clone(),
+            options,
+            read_modes: test.read_modes.clone(),
+            schedule: schedule.without_waits(),
+            time_limit: test.load.time_limit,
+        }
     }
 
-    /// The whole configuration. Its schedule is in no file yet.
-    pub(super) fn test(&self) -> &Test {
-        &self.test
+    /// The plan of the run that is being shrunk, for what no setup changes.
+    pub(crate) fn original(&self) -> &Test {
+        &self.original
+    }
+
+    /// Its options, if its schedule is in this file.
+    pub(crate) fn options(&self, schedule: Option<PathBuf>) -> TestOptions {
+        TestOptions {
+            schedule,
+            time_limit: Some(self.time_limit),
+            ..self.options.clone()
+        }
+    }
+
+    pub(super) fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+
+    /// The text of its schedule file.
+    pub(crate) fn schedule_text(&self) -> String {
+        crate::schedule_file::to_toml(&self.schedule, &[], self.original.first_node())
+    }
+
+    pub(super) fn read_modes(&self) -> &[JudgedMode] {
+        &self.read_modes
+    }
+
+    pub(super) fn keys(&self) -> usize {
+        self.options.keys.unwrap_or(self.original.load.mix.keys)
+    }
+
+    pub(super) fn has_default_load(&self) -> bool {
+        self.original.has_default_load() && self.options.keys.is_none()
+    }
+
+    pub(super) fn rate(&self) -> Option<f64> {
+        self.options.rate
+    }
+
+    pub(super) fn clients(&self) -> usize {
+        match self.options.concurrency {
+            Some(Concurrency::Threads(clients)) => clients,
+            _ => self.original.load.concurrency,
+        }
+    }
+
+    /// The value that it gives an option of the system.
+    pub(super) fn setting(&self, name: &str) -> Option<&str> {
+        self.options
+            .option
+            .iter()
+            .find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    pub(super) fn layout(&self) -> Layout {
+        let in_groups = usize::from(self.original.spec().group_nodes(true));
+        Layout {
+            voters: self
+                .options
+                .nodes
+                .map_or(self.original.layout().voters, usize::from),
+            observers: self.options.observers.map_or(0, usize::from) + in_groups,
+            on_observers: self.read_modes.iter().map(|mode| mode.on_observers).collect(),
+        }
     }
 
     /// What tells it from any other.
     pub(super) fn fingerprint(&self) -> String {
-        let faults = crate::schedule_file::to_toml(&self.test.schedule, &[], self.test.first_node());
-        rerun::command(&self.test, self.test.has_all_read_modes) + &faults
+        self.options(None).command() + &self.schedule_text()
     }
 
     /// Its faults and its time limit, without repetitions.
     pub(super) fn timeline(&self) -> Timeline {
-        let schedule = self.test.schedule.once();
-        let repeated_ms = self.test.schedule.end_ms() - schedule.end_ms();
+        let schedule = self.schedule.once();
+        let repeated_ms = self.schedule.end_ms() - schedule.end_ms();
         Timeline {
             schedule,
-            time_limit: Span::millis(self.test.time_limit.as_millis().saturating_sub(repeated_ms)),
+            time_limit: Span::millis(self.time_limit.as_millis().saturating_sub(repeated_ms)),
         }
     }
 
     /// Other faults, repeated as often as these.
     pub(super) fn with_timeline(&self, timeline: Timeline) -> Self {
         let mut setup = self.clone();
-        setup.test.nemesis = timeline.schedule.kinds();
-        (setup.test.schedule, setup.test.time_limit) = (timeline.schedule, timeline.time_limit);
-        match self.test.schedule.repeat {
+        (setup.schedule, setup.time_limit) = (timeline.schedule, timeline.time_limit);
+        match self.schedule.repeat {
             // Without faults, the bug needs as much time to appear.
-            Some(_) if setup.test.schedule.events.is_empty() && !self.has_triggers() => {
-                setup.test.time_limit = self.test.time_limit;
+            Some(_) if setup.schedule.events.is_empty() && !self.has_triggers() => {
+                setup.time_limit = self.time_limit;
                 setup
             }
             Some(times) => setup.repeated(times),
@@ -79,26 +154,26 @@ impl Setup {
     /// Its faults `times` in a row, or until the first violation.
     pub(super) fn repeated(&self, times: NonZeroU32) -> Self {
         let (mut setup, once) = (self.clone(), self.timeline());
-        setup.test.schedule = once.schedule.repeated(times);
-        let added_ms = setup.test.schedule.end_ms() - once.schedule.end_ms();
-        setup.test.time_limit = Span::millis(once.time_limit.as_millis() + added_ms);
+        setup.schedule = once.schedule.repeated(times);
+        let added_ms = setup.schedule.end_ms() - once.schedule.end_ms();
+        setup.time_limit = Span::millis(once.time_limit.as_millis() + added_ms);
         // The same run can then pass once the bug is fixed.
-        setup.test.schedule.waits_for_load = true;
-        setup.test.stop_on_violation = true;
+        setup.schedule.waits_for_load = true;
+        setup.options.stop_on_violation = Some(true);
         setup
     }
 
-    pub(super) fn is_repeated(&self) -> bool {
-        self.test.schedule.repeat.is_some()
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.schedule.repeat.is_some()
     }
 
     pub(super) fn has_triggers(&self) -> bool {
-        self.test.schedule.triggers().next().is_some()
+        self.schedule.triggers().next().is_some()
     }
 
     /// The run that is confirmed and stored for this candidate.
     pub(super) fn as_result(&self) -> Self {
-        match self.test.schedule.repeat.filter(|_| self.has_triggers()) {
+        match self.schedule.repeat.filter(|_| self.has_triggers()) {
             Some(times) => self.repeated(times.saturating_mul(RESULT_REPEATS).min(REPEAT_MAX).max(times)),
             None => self.clone(),
         }
@@ -107,17 +182,16 @@ impl Setup {
     /// Only these read modes; with `fewer_clients` only as many clients as had them.
     pub(super) fn with_read_modes(&self, names: &[&str], fewer_clients: bool) -> Self {
         let mut setup = self.clone();
-        let before = setup.test.read_modes.len();
+        let before = setup.read_modes.len();
         setup
-            .test
             .read_modes
             .retain(|mode| names.contains(&mode.name.as_str()));
-        let now = setup.test.read_modes.len();
+        let now = setup.read_modes.len();
         if now < before {
-            setup.test.has_all_read_modes = false;
+            setup.options.read_mode = setup.read_modes.iter().map(|mode| mode.name.clone()).collect();
         }
         if fewer_clients {
-            setup.test.concurrency = part(self.test.concurrency, now, before);
+            setup = setup.with_clients(part(self.clients(), now, before) as u64);
         }
         setup
     }
@@ -125,59 +199,65 @@ impl Setup {
     /// At most so many keys at once.
     pub(super) fn with_keys(&self, keys: u64) -> Self {
         let mut setup = self.clone();
-        setup.test.mix.keys = usize::try_from(keys)
-            .unwrap_or(usize::MAX)
-            .min(self.test.mix.keys);
+        let keys = usize::try_from(keys).unwrap_or(usize::MAX);
+        if keys < self.keys() {
+            setup.options.keys = Some(keys);
+        }
         setup
     }
 
     /// One key, all along.
     pub(super) fn with_one_key(&self) -> Self {
         let mut setup = self.with_keys(1);
-        setup.test.mix.ops_per_key = OPS_PER_KEY_WITHOUT_END;
+        setup.options.ops_per_key = Some(OPS_PER_KEY_WITHOUT_END);
         setup
     }
 
     /// Whether there is one key all along.
     pub(super) fn has_one_key(&self) -> bool {
-        self.test.mix.keys == 1 && self.test.mix.ops_per_key >= OPS_PER_KEY_WITHOUT_END
+        self.keys() == 1 && self.options.ops_per_key >= Some(OPS_PER_KEY_WITHOUT_END)
     }
 
     /// Requests as they arrive, so many a second.
     pub(super) fn with_rate(&self, rate: f64) -> Self {
         let mut setup = self.clone();
-        setup.test.rate = Some(rate);
+        setup.options.rate = Some(rate);
         setup
     }
 
     pub(super) fn without_option(&self, name: &str) -> Self {
         let mut setup = self.clone();
-        setup.test.options.remove(name);
+        setup
+            .options
+            .option
+            .retain(|it| it.split('=').next() != Some(name));
         setup
     }
 
     /// So many client threads.
     pub(super) fn with_clients(&self, clients: u64) -> Self {
         let mut setup = self.clone();
-        setup.test.concurrency = usize::try_from(clients).unwrap_or(usize::MAX);
+        setup.options.concurrency = Some(Concurrency::Threads(
+            usize::try_from(clients).unwrap_or(usize::MAX),
+        ));
         setup
     }
 
     /// The least number of client threads that leaves each node one of each read mode.
     pub(super) fn clients_min(&self) -> u64 {
-        self.test.layout().pairs() as u64
+        self.layout().pairs() as u64
     }
 
     /// So many voters and observers, for as many clients. None if some fault cannot strike these nodes, or a read mode would
     /// have none to ask.
     pub(super) fn with_nodes(&self, voters: usize, observers: usize) -> Option<Self> {
-        if self.test.requested_observers() < self.test.observers && observers != self.test.observers {
+        let in_groups = self.original.spec().group_nodes(true);
+        if in_groups > 0 && observers != self.layout().observers {
             // They are the groups of the file.
             return None;
         }
         if voters != self.voters()
             && self
-                .test
                 .schedule
                 .events
                 .iter()
@@ -188,42 +268,41 @@ impl Setup {
         }
         let mut setup = self.clone();
         let count = u16::try_from(voters + observers).ok()?;
-        setup.test.nodes = crate::test_file::node_names(count.into(), self.test.first_node());
-        setup.test.observers = observers;
-        let asks_nobody = observers == 0 && self.test.read_modes.iter().any(|mode| mode.on_observers);
-        let is_possible = setup.test.schedule.validate(usize::from(count)).is_ok();
+        setup.options.nodes = Some(voters as u16);
+        setup.options.observers = Some(observers as u16 - in_groups).filter(|count| *count > 0);
+        let asks_nobody = observers == 0 && self.read_modes.iter().any(|mode| mode.on_observers);
+        let is_possible = setup.schedule.validate(usize::from(count)).is_ok();
         (is_possible && !asks_nobody).then_some(setup)
     }
 
     /// The voters.
     pub(super) fn voters(&self) -> usize {
-        self.test.layout().voters
+        self.layout().voters
     }
 
     /// A duration that is chosen for a fast system, in milliseconds, as it applies to this one.
     pub(super) fn stretched_ms(&self, ms: u64) -> u64 {
-        let stretch = TimeScale::of(&self.test).map_or(1.0, |scale| scale.stretch());
+        let stretch = TimeScale::of(&self.original).map_or(1.0, |scale| scale.stretch());
         time_scale::stretched_ms(ms, stretch)
     }
 
     /// How long the load probably lasts in real time, if every other trigger waits for a failover.
-    pub(super) fn expected(&self) -> Duration {
+    pub(crate) fn expected(&self) -> Duration {
         let waits = self
-            .test
             .schedule
             .triggers()
             .filter(|it| it.event != EventKind::Now)
             .count();
-        let failover_time = TimeScale::of(&self.test)
+        let failover_time = TimeScale::of(&self.original)
             .ok()
             .and_then(|scale| scale.failover_time);
-        let load = self.test.time_limit.0 + failover_time.unwrap_or_default() * waits as u32 / 2;
-        self.test.speed.to_real(load)
+        let load = self.time_limit.0 + failover_time.unwrap_or_default() * waits as u32 / 2;
+        self.original.speed.to_real(load)
     }
 
     /// The time limit.
     pub(super) fn time_limit(&self) -> Span {
-        self.test.time_limit
+        self.time_limit
     }
 }
 
@@ -237,28 +316,23 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::options::TestOptions;
+    use splitbrain_runner::config::registry::Registry;
 
     fn setup(line: &str) -> Setup {
-        let test = configure(TestOptions::from_command(line).unwrap()).unwrap();
-        let schedule = test.schedule.clone();
+        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let schedule = test.faults.schedule.clone();
         Setup::new(&test, schedule)
     }
 
     /// The setup as `run` understands its command.
     fn as_run(setup: &Setup) -> Test {
         let folder = tempfile::tempdir().unwrap();
-        let mut test = setup.test().clone();
-        if !test.schedule.events.is_empty() {
-            let path = folder.path().join("faults.toml");
-            std::fs::write(
-                &path,
-                crate::schedule_file::to_toml(&test.schedule, &[], test.first_node()),
-            )
-            .unwrap();
-            test.schedule_file = Some(path);
-        }
-        let command = rerun::command(&test, test.has_all_read_modes);
-        configure(TestOptions::from_command(&command).unwrap()).unwrap()
+        let path = folder.path().join("faults.toml");
+        std::fs::write(&path, setup.schedule_text()).unwrap();
+        let command = setup
+            .options((!setup.schedule.events.is_empty()).then_some(path))
+            .command();
+        configure(TestOptions::from_command(&command).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
@@ -271,10 +345,10 @@ mod tests {
             .as_result();
         let started = as_run(&result);
         assert_eq!(
-            (started.schedule.events.len(), started.stop_on_violation),
+            (started.faults.schedule.events.len(), started.stops_on_violation()),
             (6, true)
         );
-        assert_eq!(started.schedule, result.test().schedule);
+        assert_eq!(started.faults.schedule.clone().without_waits(), result.schedule);
     }
 
     #[test]
@@ -291,31 +365,31 @@ mod tests {
         assert!(small.has_one_key() && !whole.has_one_key());
         for setup in [&whole, &small] {
             let run = as_run(setup);
-            let test = setup.test();
-            assert_eq!(run.schedule, test.schedule);
-            assert_eq!(run.nemesis, test.nemesis);
-            assert_eq!((&run.nodes, run.observers), (&test.nodes, test.observers));
-            assert_eq!((&run.mix, run.rate), (&test.mix, test.rate));
-            assert_eq!((run.concurrency, run.seed), (test.concurrency, test.seed));
             assert_eq!(
-                (&run.read_modes, run.time_limit),
-                (&test.read_modes, test.time_limit)
+                (&run.faults.schedule.clone().without_waits(), run.layout()),
+                (&setup.schedule, setup.layout())
+            );
+            assert_eq!((run.load.mix.keys, run.load.rate), (setup.keys(), setup.rate()));
+            assert_eq!((run.load.concurrency, run.seed), (setup.clients(), 9));
+            assert_eq!(
+                (&run.read_modes, run.load.time_limit),
+                (&setup.read_modes, setup.time_limit)
             );
         }
         assert_ne!(whole.fingerprint(), small.fingerprint());
         // Without any fault there is no file to read them from.
         let quiet = small.with_timeline(small.timeline().only(&[]));
-        assert_eq!(as_run(&quiet).schedule, Schedule::default());
+        assert_eq!(as_run(&quiet).faults.schedule, Schedule::default());
     }
 
     #[test]
     fn clients_go_with_their_read_modes() {
         let whole = setup("splitbrain run --nemesis partition:halves --seed 9");
-        assert_eq!(whole.test().concurrency, 60);
+        assert_eq!(whole.clients(), 60);
         let one = whole.with_read_modes(&["log"], true);
-        assert_eq!((one.test().concurrency, one.clients_min()), (10, 5));
-        assert_eq!(one.with_nodes(3, 0).unwrap().test().concurrency, 10);
-        assert_eq!(whole.with_read_modes(&["log"], false).test().concurrency, 60);
+        assert_eq!((one.clients(), one.clients_min()), (10, 5));
+        assert_eq!(one.with_nodes(3, 0).unwrap().clients(), 10);
+        assert_eq!(whole.with_read_modes(&["log"], false).clients(), 60);
     }
 
     #[test]
@@ -332,6 +406,6 @@ mod tests {
             .with_read_modes(&["quorum"], true)
             .with_nodes(3, 0)
             .unwrap();
-        assert_eq!(without.test().nodes, ["n1", "n2", "n3"]);
+        assert_eq!(as_run(&without).cluster.nodes, ["n1", "n2", "n3"]);
     }
 }

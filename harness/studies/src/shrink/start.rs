@@ -52,10 +52,14 @@ pub(super) fn candidates(stored: &Stored, same_nodes: bool) -> Vec<Candidate> {
     if same_nodes {
         return vec![named];
     }
-    let mut all = vec![whole(Origin::Original, "the original run", &stored.test.schedule)];
+    let mut all = vec![whole(
+        Origin::Original,
+        "the original run",
+        &stored.test.faults.schedule,
+    )];
     all.extend(stored.names_nodes().then_some(named));
     let parts = |origin, parts: Vec<_>| parts.into_iter().map(move |(what, setup)| (origin, what, setup));
-    let place = if stored.test.schedule.events.len() > FEW_FAULTS {
+    let place = if stored.test.faults.schedule.events.len() > FEW_FAULTS {
         0
     } else {
         all.len()
@@ -150,6 +154,7 @@ pub(super) fn choose(
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_runner::config::registry::Registry;
     use std::num::NonZeroU32;
     use std::time::Duration;
 
@@ -166,8 +171,8 @@ mod tests {
     }
 
     fn choices_within(part: Origin, rate: Rate, budget: Duration) -> Vec<Whole> {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
-        let whole = Setup::new(&test, test.schedule.clone());
+        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let whole = Setup::new(&test, test.faults.schedule.clone());
         let candidates = [
             (part, String::new(), whole.repeated(NonZeroU32::new(2).unwrap())),
             (Origin::Original, String::new(), whole),
@@ -198,8 +203,8 @@ mod tests {
 
     #[test]
     fn a_part_that_has_failed_is_repeated_even_if_the_original_then_has_no_time() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
-        let whole = Setup::new(&test, test.schedule.clone());
+        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let whole = Setup::new(&test, test.faults.schedule.clone());
         let part = |times| {
             (
                 Origin::Episode,
@@ -209,7 +214,7 @@ mod tests {
         };
         let candidates = [part(2), part(3), (Origin::Original, String::new(), whole.clone())];
         let rate: Rate = |setup| {
-            if setup.test().schedule.repeat == NonZeroU32::new(2) {
+            if setup.schedule().repeat == NonZeroU32::new(2) {
                 0.5
             } else {
                 1.0
@@ -219,18 +224,18 @@ mod tests {
         let repetitions = |seed| {
             let bugs = [bug(&target("log", "lost-write"))];
             let chosen = choose(&candidates, &bugs, &mut bench_within(rate, seed, budget));
-            chosen.ok()??.measured.best.setup.test().schedule.repeat
+            chosen.ok()??.measured.best.setup.schedule().repeat
         };
         assert!((0..20).any(|seed| repetitions(seed) == NonZeroU32::new(3)));
     }
 
     #[test]
     fn a_part_must_show_the_anomaly_of_the_original() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let candidates = [(
             Origin::Diagnosis,
             String::new(),
-            Setup::new(&test, test.schedule.clone()),
+            Setup::new(&test, test.faults.schedule.clone()),
         )];
         // Each run shows a lost write.
         let is_accepted = |anomaly| {

@@ -10,6 +10,7 @@ use super::setup::LONG_RUN;
 use super::timeline::{Quiet, Timeline};
 use super::trial::Trials;
 use crate::units::Span;
+use splitbrain_systems::TestedSystem;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
 const ROUNDS_MAX: u32 = 8;
@@ -60,7 +61,7 @@ impl Trials {
             self.time()?;
             // So that something smaller stands early: the budget may end at any time.
             let first_stands = self.confirm()?;
-            let has_clients = !self.best.setup.test().is_driverless();
+            let has_clients = !self.best.setup.original().is_driverless();
             if has_clients {
                 self.keys()?;
                 self.rate()?;
@@ -149,7 +150,7 @@ impl Trials {
 
     /// Only those read modes that the failure is about.
     fn read_modes(&mut self) -> Result<(), Stop> {
-        let modes = &self.best.setup.test().read_modes;
+        let modes = &self.best.setup.read_modes();
         let (was, first) = (modes.len(), modes.first().map(|mode| mode.name.clone()));
         let target = self.bug.shown_in(&self.best.results);
         let is_of_mode = |name: &&str| modes.iter().any(|mode| mode.name == **name);
@@ -210,11 +211,11 @@ impl Trials {
     /// Fewer keys: one all along, also at a lower rate; else as few as may be.
     fn keys(&mut self) -> Result<(), Stop> {
         let setup = self.best.setup.clone();
-        if !setup.test().has_keys() || setup.has_one_key() {
+        if !setup.original().has_keys() || setup.has_one_key() {
             return Ok(());
         }
-        let was = setup.test().mix.keys as u64;
-        let from = match setup.test().has_default_load() {
+        let was = setup.keys() as u64;
+        let from = match setup.has_default_load() {
             true => "default".to_owned(),
             false => was.to_string(),
         };
@@ -254,16 +255,16 @@ impl Trials {
     /// Requests per second: those that are to arrive, or those that were answered.
     fn pace(&self) -> f64 {
         let answered = self.best.results.ops.ok_per_second;
-        self.best.setup.test().rate.unwrap_or(answered)
+        self.best.setup.rate().unwrap_or(answered)
     }
 
     /// Fewer nodes: no observers, and an odd number of voters.
     fn nodes(&mut self) -> Result<(), Stop> {
-        if self.keep_nodes || self.best.setup.test().spec().is_some_and(|file| file.fixed_size) {
+        if self.keep_nodes || self.best.setup.original().spec().fixed_size {
             return Ok(());
         }
         let setup = self.best.setup.clone();
-        let (voters, was) = (setup.voters(), setup.test().nodes.len());
+        let (voters, was) = (setup.voters(), setup.voters() + setup.layout().observers);
         let fewer = (1..voters).step_by(2).chain([voters]);
         for (voters, observers) in fewer.flat_map(|voters| [(voters, 0), (voters, was - setup.voters())]) {
             if voters + observers >= was {
@@ -281,16 +282,12 @@ impl Trials {
 
     /// Returns the options that `hunt` varies to their defaults, one at a time.
     fn options(&mut self) -> Result<(), Stop> {
-        let spec = self.best.setup.test().system().ok().and_then(System::spec);
-        for name in spec
-            .map(SystemSpec::swarm_options)
-            .unwrap_or_default()
-            .into_keys()
-        {
-            if let Some(value) = self.best.setup.test().options.get(name) {
+        let swarm = self.best.setup.original().spec().swarm_options();
+        for name in Vec::from_iter(swarm.into_keys().map(str::to_owned)) {
+            if let Some(value) = self.best.setup.setting(&name) {
                 self.fails(
                     &format!("option {name}={value} -> its default"),
-                    &self.best.setup.without_option(name),
+                    &self.best.setup.without_option(&name),
                 )?;
             }
         }
@@ -300,7 +297,7 @@ impl Trials {
     /// Fewer client threads, down to one for each node and read mode.
     fn clients(&mut self) -> Result<(), Stop> {
         let setup = self.best.setup.clone();
-        let was = setup.test().concurrency as u64;
+        let was = setup.clients() as u64;
         least(setup.clients_min(), was, |clients| {
             self.fails(
                 &format!("client threads {was} -> {clients}"),

@@ -18,6 +18,7 @@ use crate::schedule_file;
 use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::test_file::Test;
 use crate::time_scale::TimeScale;
+use splitbrain_runner::config::registry::Registry;
 
 /// A stored run that broke a claim.
 #[derive(Clone, Debug)]
@@ -57,7 +58,7 @@ impl Stored {
     ///
     /// # Errors
     /// [`Failure::Input`], with what to do instead, if there is none, or none whose failure could be made smaller.
-    pub(super) fn open(path: &Path) -> Result<Self> {
+    pub(super) fn open(path: &Path, registry: &Registry) -> Result<Self> {
         if ComparisonDirectory::open(path).is_some() {
             return Err(Failure::Input(format!(
                 "{0} is a comparison; shrink one of its runs, which are in {0}/runs",
@@ -65,8 +66,8 @@ impl Stored {
             )));
         }
         let folder = RunDirectory::open(path)?;
-        let test = Test::read(&folder.test_json())?;
-        let results = stored::completed(&folder)?;
+        let test = splitbrain_runner::read_plan(&folder, registry)?;
+        let results = stored::completed(&folder, registry)?;
         failed(&folder, &results)?;
         let as_played = as_played(&folder, &test)?;
         let path = folder.path().canonicalize();
@@ -86,7 +87,7 @@ impl Stored {
         }
         // The load continues during that wait.
         let load = Duration::try_from_secs_f64(self.results.load_seconds).unwrap_or_default();
-        let planned = Setup::new(&self.test, self.test.schedule.clone()).expected();
+        let planned = Setup::new(&self.test, self.test.faults.schedule.clone()).expected();
         self.test.speed.to_real(load).saturating_sub(planned)
     }
 
@@ -99,12 +100,12 @@ impl Stored {
 
     /// Whether a bug was planted in a system that otherwise keeps its promises. With other settings than its own it might not.
     pub(super) fn has_planted_bug(&self) -> bool {
-        self.test.mutant.is_some() && self.test.options.is_empty()
+        self.test.mutant.is_some() && self.test.settings.is_empty()
     }
 
     /// Whether the schedule as it was played names nodes that the one of the test leaves open.
     pub(super) fn names_nodes(&self) -> bool {
-        self.as_played.events != self.test.schedule.events
+        self.as_played.events != self.test.faults.schedule.events
     }
 }
 
@@ -124,7 +125,7 @@ fn failed(folder: &RunDirectory, results: &RunResults) -> Result<()> {
 
 /// The schedule that the run left.
 fn as_played(folder: &RunDirectory, test: &Test) -> Result<Schedule> {
-    if test.schedule.events.is_empty() {
+    if test.faults.schedule.events.is_empty() {
         return Ok(Schedule::default());
     }
     let path = folder.schedule();
@@ -133,22 +134,22 @@ fn as_played(folder: &RunDirectory, test: &Test) -> Result<Schedule> {
             "{} has no schedule.toml, though the run had {} faults; run it again with `splitbrain repro`, \
              and shrink one of those runs",
             folder.path().display(),
-            test.schedule.events.len()
+            test.faults.schedule.events.len()
         )));
     }
     let read = schedule_file::read(
         &path,
-        (test.nodes.len(), test.first_node()),
-        test.time_limit,
+        (test.cluster.nodes.len(), test.first_node()),
+        test.load.time_limit,
         test.seed,
     );
     let schedule = read.map_err(|failure| Failure::Input(failure.to_string()))?;
-    if schedule.events.len() != test.schedule.events.len() {
+    if schedule.events.len() != test.faults.schedule.events.len() {
         return Err(Failure::Input(format!(
             "{} has {} faults, but the run had {}; the file was changed after the run",
             path.display(),
             schedule.events.len(),
-            test.schedule.events.len()
+            test.faults.schedule.events.len()
         )));
     }
     Ok(schedule)
@@ -163,7 +164,11 @@ mod tests {
 
     #[test]
     fn only_a_loss_of_service_needs_the_wait_for_a_recovery() {
-        let test = configure(TestOptions::from_command("splitbrain run --time-limit 9s").unwrap()).unwrap();
+        let test = configure(
+            TestOptions::from_command("splitbrain run --time-limit 9s").unwrap(),
+            &Registry::default(),
+        )
+        .unwrap();
         for finding in &samples::findings()[..5] {
             let mut stored = Stored {
                 path: PathBuf::new(),

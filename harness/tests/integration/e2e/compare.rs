@@ -14,6 +14,7 @@ use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
 use crate::support::{self, said};
+use splitbrain_runner::config::registry::Registry;
 
 fn start(store: &TempDir, args: &[&str]) -> Child {
     let compare = [
@@ -77,11 +78,11 @@ fn a_system_is_compared_with_itself_run_by_run() {
     let tests: Vec<Test> = reports
         .iter()
         .inspect(|report| assert!(report.is_file(), "{report:?}"))
-        .map(|report| Test::read(&report.with_file_name("test.json")).unwrap())
+        .map(|report| Test::read(&report.with_file_name("test.json"), &Registry::default()).unwrap())
         .collect();
     assert_eq!(
-        (&tests[0].schedule, &tests[0].threads),
-        (&tests[1].schedule, &tests[1].threads)
+        (&tests[0].faults.schedule, &tests[0].load.threads),
+        (&tests[1].faults.schedule, &tests[1].load.threads)
     );
     for (report, test) in reports.iter().zip(&tests) {
         cuts_are_those_of_the_evidence(&report.with_file_name("results.json"), test);
@@ -134,6 +135,7 @@ fn cuts_are_those_of_the_evidence(results: &Path, test: &Test) {
         let nodes = Node::range(3);
         let struck: Vec<Node> = fault.nodes.iter().map(|name| name.parse().unwrap()).collect();
         let scheduled = test
+            .faults
             .schedule
             .events
             .iter()

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use crate::support::{self, Workspace, said};
 use splitbrain_reports::results::{RunResults, SystemError};
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
@@ -129,13 +130,13 @@ fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
     let workspace = Workspace::new();
     let options = "--read-mode read-index --nemesis partition --option election-timeout-ms=2000 --time-limit 24s --rate 100";
     let (results, output) = workspace.run(options, 0);
-    let test = Test::read(&workspace.path("store/latest/test.json")).unwrap();
+    let test = Test::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
     assert!(
-        results.failovers > Some(0) && test.measured_failover_time.is_some(),
+        results.failovers > Some(0) && test.faults.measured_failover_time.is_some(),
         "{output}"
     );
-    assert_eq!(test.schedule.events.len(), results.faults.len());
-    assert_eq!(test.schedule.validate(3), Ok(()));
+    assert_eq!(test.faults.schedule.events.len(), results.faults.len());
+    assert_eq!(test.faults.schedule.validate(3), Ok(()));
 }
 
 /// A background process that aborts once the node is under load.

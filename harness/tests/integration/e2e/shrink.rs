@@ -13,6 +13,7 @@ use splitbrain_studies::shrink::target::Target;
 use tempfile::TempDir;
 
 use crate::support::{self, Workspace, output, said};
+use splitbrain_runner::config::registry::Registry;
 
 /// The faults of a run as a file: the leader is cut off twice.
 const ISOLATED_TWICE: &str = r#"
@@ -39,7 +40,7 @@ fn made_up(root: &TempDir, name: &str, verdict: RunVerdict) -> PathBuf {
         schedule: Some(schedule),
         ..TestOptions::default()
     };
-    let test = configure(options).unwrap();
+    let test = configure(options, &Registry::default()).unwrap();
     fs::write(folder.join("test.json"), test.to_json()).unwrap();
     let results = RunResults {
         verdict,
@@ -256,10 +257,10 @@ fn is_a_run_of_its_own(shrunk: &Shrunk) {
         is_of_kind && (&found.read_mode, &found.model) == (&target.read_mode, &target.model)
     };
     assert!(broken.iter().any(is_it), "{broken:?}, {target:?}");
-    let test = Test::read(&shrunk.run.join("test.json")).unwrap();
+    let test = Test::read(&shrunk.run.join("test.json"), &Registry::default()).unwrap();
     assert_eq!(test.shrunk_from.as_ref(), Some(&shrunk.from));
-    assert_eq!(test.schedule.events.len(), shrunk.after.faults);
-    assert_eq!(test.time_limit.as_millis(), shrunk.after.time_limit_ms);
+    assert_eq!(test.faults.schedule.events.len(), shrunk.after.faults);
+    assert_eq!(test.load.time_limit.as_millis(), shrunk.after.time_limit_ms);
     assert!(read("report.html").contains("shrunk from"));
     let kept: Shrunk = serde_json::from_str(&read("shrunk.json")).unwrap();
     assert_eq!(&kept, shrunk);

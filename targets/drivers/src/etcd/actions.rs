@@ -8,6 +8,7 @@ use super::client::EtcdConn;
 use super::gateway::{GatewayResponse, Post};
 use crate::driver::{Action, Endpoint};
 use crate::status::StatusError;
+use std::borrow::Cow;
 
 const COMPACT: &str = "compact";
 const DEFRAGMENT: &str = "defragment";
@@ -15,15 +16,15 @@ const DEFRAGMENT: &str = "defragment";
 /// The actions of etcd.
 pub const ACTIONS: &[Action] = &[
     Action {
-        name: COMPACT,
+        name: Cow::Borrowed(COMPACT),
         on: None,
     },
     Action {
-        name: DEFRAGMENT,
+        name: Cow::Borrowed(DEFRAGMENT),
         on: None,
     },
     Action {
-        name: "transfer-leadership",
+        name: Cow::Borrowed("transfer-leadership"),
         on: Some(Role::Follower),
     },
 ];

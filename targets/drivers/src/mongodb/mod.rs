@@ -29,6 +29,7 @@ use crate::status::{NodeStatus, StatusError};
 use crate::transcript;
 use client::MongoClient;
 use scram::Account;
+use std::borrow::Cow;
 use wire::{Link, accepted};
 
 const COLLECTION: &str = "objects";
@@ -294,17 +295,17 @@ impl Driver for MongoDb {
     fn actions(&self) -> &'static [Action] {
         if self.0.as_ref().is_some_and(|config| !config.shards.is_empty()) {
             return &[Action {
-                name: sharding::MOVE_CHUNK,
+                name: Cow::Borrowed(sharding::MOVE_CHUNK),
                 on: None,
             }];
         }
         &[
             Action {
-                name: "step-down",
+                name: Cow::Borrowed("step-down"),
                 on: Some(Role::Leader),
             },
             Action {
-                name: "checkpoint",
+                name: Cow::Borrowed("checkpoint"),
                 on: None,
             },
         ]

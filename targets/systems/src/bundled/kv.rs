@@ -9,13 +9,17 @@ use splitbrain_kv::Mutant;
 use super::command::bundled_command;
 use crate::catalog::catalog_system;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
+use crate::{OfferedMode, TestedSystem};
 
 /// A bundled implementation of etcd's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kv;
 
 /// The system that it imitates.
-static MODEL: LazyLock<&dyn System> = LazyLock::new(|| catalog_system("etcd", &etcd::Etcd));
+static MODEL: LazyLock<TestedSystem> = LazyLock::new(|| catalog_system("etcd", &etcd::Etcd));
+static READ_MODES: LazyLock<Vec<ReadModeInfo>> =
+    LazyLock::new(|| MODEL.read_modes().iter().map(OfferedMode::info).collect());
+static WORKLOADS: LazyLock<Option<Vec<&str>>> = LazyLock::new(|| MODEL.workloads());
 
 pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::WatchSkipsRevision.info(), &["--workload=watch"]),
@@ -36,13 +40,13 @@ impl System for Kv {
 
     /// The read modes of etcd, each of which the bundled Raft serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        MODEL.read_modes()
+        &READ_MODES
     }
 
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &etcd::Etcd,
-            workloads: MODEL.properties().workloads,
+            workloads: WORKLOADS.as_deref(),
             // Use etcd's rate, so that both systems get the same load.
             rate_max: MODEL.properties().rate_max,
             membership: MembershipChanges::Nobody("it does not implement etcd's membership API"),

@@ -79,16 +79,13 @@ impl System for Raft {
         READ_MODES
     }
 
-    fn has_election_safety(&self) -> bool {
-        true
-    }
-
     fn properties(&self) -> Properties<'_> {
         static ALL: LazyLock<Vec<MutantInfo>> = LazyLock::new(|| and_of_objects(MUTANTS));
         Properties {
             membership: MembershipChanges::Voters,
             actions: &[splitbrain_drivers::json_lines::TRANSFER_LEADERSHIP],
             mutants: &ALL,
+            has_election_safety: true,
             ..Properties::BUNDLED
         }
     }

@@ -9,13 +9,17 @@ use splitbrain_znodes::Mutant;
 use super::command::bundled_command;
 use crate::catalog::catalog_system;
 use crate::system::{MembershipChanges, MutantInfo, NodeSpec, Properties, ReadModeInfo, Service, System};
+use crate::{OfferedMode, TestedSystem};
 
 /// A bundled implementation of ZooKeeper's service.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Znodes;
 
 /// The system that it imitates.
-static MODEL: LazyLock<&dyn System> = LazyLock::new(|| catalog_system("zookeeper", &zookeeper::ZooKeeper));
+static MODEL: LazyLock<TestedSystem> = LazyLock::new(|| catalog_system("zookeeper", &zookeeper::ZooKeeper));
+static READ_MODES: LazyLock<Vec<ReadModeInfo>> =
+    LazyLock::new(|| MODEL.read_modes().iter().map(OfferedMode::info).collect());
+static WORKLOADS: LazyLock<Option<Vec<&str>>> = LazyLock::new(|| MODEL.workloads());
 
 pub(super) const MUTANTS: &[MutantInfo] = &[
     MutantInfo::seen_by(Mutant::SequenceNumberTwice.info(), &["--workload=queue"]),
@@ -37,13 +41,13 @@ impl System for Znodes {
 
     /// The read modes of ZooKeeper, each of which the bundled ZAB serves in the same way.
     fn read_modes(&self) -> &'static [ReadModeInfo] {
-        MODEL.read_modes()
+        &READ_MODES
     }
 
     fn properties(&self) -> Properties<'_> {
         Properties {
             driver: &zookeeper::ZooKeeper,
-            workloads: MODEL.properties().workloads,
+            workloads: WORKLOADS.as_deref(),
             era: "epoch",
             has_sessions: true,
             has_observers: true,

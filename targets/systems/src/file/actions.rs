@@ -104,13 +104,13 @@ impl SystemSpec {
     }
 
     /// The actions of the file, and those of its driver that it does not replace.
-    pub(super) fn all_actions(&'static self, driver: &dyn Driver) -> Vec<Action> {
+    pub(super) fn all_actions(&self, driver: &dyn Driver) -> Vec<Action> {
         let own = self.actions.iter().map(|action| Action {
-            name: &action.name,
+            name: action.name.clone().into(),
             on: role(action.on.as_deref()),
         });
         let is_kept = |action: &&Action| self.actions.iter().all(|own| own.name != action.name);
-        own.chain(driver.actions().iter().filter(is_kept).copied())
+        own.chain(driver.actions().iter().filter(is_kept).cloned())
             .collect()
     }
 }

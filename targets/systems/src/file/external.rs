@@ -12,7 +12,7 @@ use super::actions::{check_targets, role};
 use super::check::require;
 use super::plan::{Cluster, node_fields};
 use super::system::RATE_DEFAULT;
-use super::{Plan, Protocol, Site, SystemSpec, Task};
+use super::{ClusterPlan, Protocol, Site, SystemSpec, Task};
 
 /// The faults whose targets are chosen as in the sandbox. Every other one is an action.
 const BUILT_IN: [&str; 3] = ["partition", "kill", "pause"];
@@ -126,13 +126,13 @@ impl SystemSpec {
     }
 
     /// Its faults that are actions. Those of the driver are left out, because they affect other data.
-    pub(super) fn fault_actions(&'static self) -> Vec<Action> {
+    pub(super) fn fault_actions(&self) -> Vec<Action> {
         let own = self
             .faults
             .iter()
             .filter(|fault| !BUILT_IN.contains(&&*fault.name));
         own.map(|fault| Action {
-            name: &fault.name,
+            name: fault.name.clone().into(),
             on: role(fault.on.as_deref()),
         })
         .collect()
@@ -205,7 +205,7 @@ impl SystemSpec {
         driver: &'static dyn Driver,
         site: &Site<'_>,
         placement: &Placement,
-    ) -> Result<Plan, SettingError> {
+    ) -> Result<ClusterPlan, SettingError> {
         let message = "the run was made with other addresses; use the run's own test.json";
         require(
             placement.addrs.len() == self.addresses().len(),

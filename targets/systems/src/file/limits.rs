@@ -23,7 +23,7 @@ pub(crate) struct Setting {
 
 impl SystemSpec {
     /// Rejects the table at `place` if it names an option that the file does not have.
-    pub(super) fn check_option_names(&self, options: &Strings, place: &[&str]) -> Result<(), SettingError> {
+    pub(crate) fn check_option_names(&self, options: &Strings, place: &[&str]) -> Result<(), SettingError> {
         for name in options.0.keys() {
             let message = format!("there is no option `{name}`; add it to [options]");
             require(self.options.contains_key(name), place, &message)?;

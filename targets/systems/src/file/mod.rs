@@ -1,7 +1,7 @@
 //! The format of a system file, which describes how to start and test a server.
 //!
 //! A file has either one `command` with [placeholders](PLACEHOLDERS), or `[[process]]` tables whose strings are templates. The
-//! templates are rendered into a [`Plan`] for each run.
+//! templates are rendered into a [`ClusterPlan`] for each run.
 
 mod actions;
 mod certificates;
@@ -22,7 +22,7 @@ mod renderer;
 mod server;
 mod suite;
 mod swarm;
-mod system;
+pub(crate) mod system;
 mod tables;
 mod workload;
 
@@ -47,7 +47,7 @@ pub use membership::MemberCommands;
 use membership::Membership;
 pub use placeholders::PLACEHOLDERS;
 pub(crate) use plan::Cluster;
-pub use plan::{NodePlan, Plan, Site, Task, state_dir};
+pub use plan::{ClusterPlan, NodePlan, Site, Task, state_dir};
 use server::{Requirement, Server};
 pub(crate) use suite::WORKLOAD_GROUPS;
 pub use suite::{Phase, TestCommand};
@@ -249,6 +249,9 @@ pub struct SystemSpec {
     pub(crate) swarm: Swarm,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) membership: Option<Membership>,
+    /// Whether it describes an implementation of [`System`](crate::System), which has no file.
+    #[serde(skip)]
+    is_of_code: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -279,6 +282,23 @@ pub enum SystemFileError {
 }
 
 impl SystemSpec {
+    /// The description of a system that is written in Rust. Its versions are exact, and a majority of its nodes fails over.
+    #[must_use]
+    pub fn of_code(name: &str) -> Self {
+        let keys = serde_json::json!({"name": name, "exact-versions": true, "majority": true});
+        let spec = Self::deserialize(keys).expect("all other keys are optional");
+        Self {
+            is_of_code: true,
+            ..spec
+        }
+    }
+
+    /// Whether a file describes the system, its own or one of the catalog, so that users can change its keys.
+    #[must_use]
+    pub fn has_file(&self) -> bool {
+        !self.is_of_code
+    }
+
     /// The description with these keys. It is not validated.
     pub(crate) fn from_json(keys: &serde_json::Map<String, Value>) -> Result<Self, String> {
         // Through TOML, so that the deserializer is compiled only once.
@@ -322,8 +342,8 @@ impl SystemSpec {
 
     /// The versions of its server that can be downloaded.
     #[must_use]
-    pub fn releases(&self) -> &'static [crate::Release] {
-        self.server.as_ref().map_or(&[], Server::releases)
+    pub fn releases(&self) -> Vec<crate::Release> {
+        self.server.as_ref().map(Server::releases).unwrap_or_default()
     }
 
     /// The directory in the cache for the packages of `install`, if it lists valid ones.

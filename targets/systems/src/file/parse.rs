@@ -148,7 +148,7 @@ impl SystemSpec {
         self.validate_membership()
     }
 
-    pub(super) fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
+    pub(crate) fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
         let (system, server) = (&self.name, self.server.as_ref());
         if let Some(server) = server.filter(|_| name == PROGRAM) {
             return match (&server.version, Path::new(value).exists()) {

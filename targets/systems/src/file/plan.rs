@@ -108,7 +108,7 @@ impl SystemSpec {
         site: &Site<'_>,
         observers: u16,
         spares: u16,
-    ) -> Result<Plan, SettingError> {
+    ) -> Result<ClusterPlan, SettingError> {
         let cluster = Cluster {
             observers,
             spares,
@@ -120,7 +120,11 @@ impl SystemSpec {
     }
 
     /// The plan of a cluster that never starts. It needs no secrets.
-    pub(super) fn sample(&self, driver: &'static dyn Driver, site: &Site<'_>) -> Result<Plan, SettingError> {
+    pub(super) fn sample(
+        &self,
+        driver: &'static dyn Driver,
+        site: &Site<'_>,
+    ) -> Result<ClusterPlan, SettingError> {
         let cluster = Cluster {
             observers: 0,
             spares: 0,
@@ -133,7 +137,7 @@ impl SystemSpec {
 }
 
 /// The rendered commands, files and driver of a cluster.
-pub struct Plan {
+pub struct ClusterPlan {
     /// The nodes with clients, then those of groups, with the exempt ones last. Empty for a file in the short form.
     pub nodes: Vec<NodePlan>,
     /// The set-up commands that run when all processes are ready.
@@ -247,7 +251,7 @@ impl SystemSpec {
         driver: &'static dyn Driver,
         site: &Site<'_>,
         cluster: Cluster<'_>,
-    ) -> Result<Plan, SettingError> {
+    ) -> Result<ClusterPlan, SettingError> {
         let groups = self.members(site.nodes + cluster.spares);
         let Rendered {
             hosts,
@@ -294,7 +298,7 @@ impl SystemSpec {
         self.check_faults(&hosts)?;
         self.check_membership(&hosts, &driver)?;
         self.check_actions(&hosts, self.leader && driver.reports_leader())?;
-        Ok(Plan {
+        Ok(ClusterPlan {
             nodes,
             after_start,
             tests: self.test_tasks(&hosts, &groups)?,

@@ -101,7 +101,7 @@ impl Server {
         let releases = self.releases();
         for version in self.version.iter().chain(self.default_version()) {
             require(
-                find(releases, version).is_some(),
+                find(&releases, version).is_some(),
                 &["server"],
                 &format!("{version} is not among `releases`; add it"),
             )?;
@@ -123,32 +123,25 @@ impl Server {
         }
     }
 
-    /// The releases, oldest first. A [`Release`] has static strings, so each distinct list is kept until the process exits.
-    pub(crate) fn releases(&self) -> &'static [Release] {
-        type Known = Vec<(&'static [Releases], &'static [Release])>;
-        static KNOWN: std::sync::Mutex<Known> = std::sync::Mutex::new(Vec::new());
-        let mut known = KNOWN.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        if let Some((_, releases)) = known.iter().find(|(listed, _)| **listed == self.releases) {
-            return releases;
-        }
-        let listed: &'static [Releases] = self.releases.clone().leak();
-        let all = listed
+    /// The releases, oldest first.
+    pub(crate) fn releases(&self) -> Vec<Release> {
+        let all = self
+            .releases
             .iter()
             .flat_map(|it| it.versions.iter().map(|version| it.release(version)));
-        let releases = all.collect::<Vec<_>>().leak();
-        releases.sort_by_key(|release| version_numbers(release.version));
-        known.push((listed, releases));
+        let mut releases = Vec::from_iter(all);
+        releases.sort_by_key(|release| version_numbers(&release.version));
         releases
     }
 }
 
 impl Releases {
-    fn release(&'static self, version: &'static str) -> Release {
+    fn release(&self, version: &str) -> Release {
         let (package, of_package) = (
-            self.package.as_str(),
+            self.package.clone(),
             self.package_version.as_deref().unwrap_or(version),
         );
-        let within = &*self.path.replace("{version}", of_package).leak();
+        let within = self.path.replace("{version}", of_package);
         let source = match self.from {
             Repository::Conda if within.is_empty() => Source::Conda(package),
             Repository::Conda => Source::CondaWhole {
@@ -157,14 +150,17 @@ impl Releases {
             },
             Repository::Pypi => Source::Python {
                 package,
-                version: of_package,
+                version: of_package.to_owned(),
                 within,
-                needed: self.files.iter().map(String::as_str).collect::<Vec<_>>().leak(),
+                needed: self.files.clone(),
             },
             Repository::Debian => Source::Debian { package, within },
             Repository::Installed => Source::Installed { package },
         };
-        Release { version, source }
+        Release {
+            version: version.to_owned(),
+            source,
+        }
     }
 }
 
@@ -219,9 +215,9 @@ impl SystemSpec {
     }
 
     /// The release that is downloaded if the server is missing.
-    fn default_release(&self) -> Option<&'static Release> {
+    fn default_release(&self) -> Option<Release> {
         let server = self.server.as_ref()?;
-        find(server.releases(), server.default_version()?)
+        find(&server.releases(), server.default_version()?)
     }
 
     /// The same system in that release.
@@ -251,12 +247,12 @@ impl SystemSpec {
                 .canonicalize()
                 .ok()
         };
-        let selected = || downloaded(find(server.releases(), server.version.as_ref()?)?);
+        let selected = || downloaded(&find(&server.releases(), server.version.as_ref()?)?);
         match options.iter().find(|(name, _)| name == PROGRAM) {
             Some((_, path)) => Some(Path::new(path).canonicalize().unwrap_or_else(|_| path.into())),
             None => selected()
                 .or_else(|| self.locate(&server.paths))
-                .or_else(|| downloaded(self.default_release()?)),
+                .or_else(|| downloaded(&self.default_release()?)),
         }
     }
 

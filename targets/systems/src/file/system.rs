@@ -3,22 +3,24 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Arc;
 
 use splitbrain_drivers::settings::SettingError;
-use splitbrain_drivers::{Action, Driver, ReadMode};
+use splitbrain_drivers::{Action, Driver, ReadMode, SharedDriver};
 
 use super::placeholders::fill;
-use super::{Plan, Protocol, ReadModeSpec, Site, SystemSpec, state_dir};
+use super::{Protocol, ReadModeSpec, Site, SystemSpec, state_dir};
 use crate::installation::{Missing, PROGRAM, is_in_path};
-use crate::released::{Release, Released, find};
+use crate::released::{Released, find};
 use crate::system::{
-    Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, REGISTER, ReadModeInfo,
-    System,
+    Asked, Clocks, ClusterSize, MembershipChanges, NodeSpec, Program, Properties, ReadModeInfo,
 };
+use crate::tested::{OfferedMode, Source, TestedSystem};
 
 /// The claim of a read mode whose file names none.
 const CLAIM_DEFAULT: &str = "linearizable";
+/// The longest name of a group or an action.
+const NAME_BYTES_MAX: usize = 63;
 /// The default size of a cluster of real servers, each of which needs far more of the machine than a bundled node.
 const NODES_DEFAULT: u16 = 3;
 /// Their default rate. At their stock timeouts a run lasts minutes, and its history must fit into memory.
@@ -34,23 +36,19 @@ const NO_READS: ReadModeInfo = ReadModeInfo {
     trusts_clocks: false,
 };
 
-/// A system that a file describes, for as long as the program runs.
-struct Registered {
-    /// The file as it was given, and with the defaults of its driver.
-    given: SystemSpec,
-    spec: &'static SystemSpec,
+/// The part of a [`TestedSystem`] that follows from its file.
+pub(crate) struct FileSystem {
+    /// The file, with the defaults of its driver.
+    spec: Arc<SystemSpec>,
     release: Option<Released>,
-    unsafe_modes: Vec<&'static str>,
-    read_modes: &'static [ReadModeInfo],
-    workloads: Vec<&'static str>,
     actions: Vec<Action>,
-    plain: &'static dyn Driver,
-    /// The plan of a cluster of the default size. A run makes its own.
-    sample: &'static Plan,
+    pub(crate) plain: &'static dyn Driver,
+    /// The driver of a cluster of the default size, and whether it has these features. A run configures its own.
+    pub(crate) driver: SharedDriver,
+    reports_leader: bool,
+    has_cas: bool,
     prefix: Option<PathBuf>,
 }
-
-static REGISTERED: Mutex<Vec<&'static Registered>> = Mutex::new(Vec::new());
 
 impl SystemSpec {
     /// The system that it defines. It is never looked up by name, so it cannot displace another system. `prefix` is the
@@ -62,31 +60,24 @@ impl SystemSpec {
         &self,
         driver: &'static dyn Driver,
         prefix: Option<&Path>,
-    ) -> Result<&'static dyn System, SettingError> {
-        let lock = || REGISTERED.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = lock()
-            .iter()
-            .find(|known| known.given == *self || known.spec == self)
-        {
-            return Ok(*known);
-        }
-        let system = Box::leak(Box::new(complete(self, driver, prefix)?));
-        lock().push(system);
-        Ok(system)
+    ) -> Result<TestedSystem, SettingError> {
+        complete(self, driver, prefix)
     }
 
     /// The release that its `version` selects, if it has one.
     fn release(&self, driver: &'static dyn Driver) -> Result<Option<Released>, SettingError> {
         let mut installed = self.clone();
         let server = installed.server.as_mut();
-        let Some(release) = server.and_then(|server| find(server.releases(), &server.version.take()?)) else {
+        let Some(release) = server.and_then(|server| find(&server.releases(), &server.version.take()?))
+        else {
             return Ok(None);
         };
         installed.name.truncate(self.name.find('@').unwrap_or(usize::MAX));
+        let directory = self.release_directory(&release);
         Ok(Some(Released::new(
             installed.register(driver, None)?,
             release,
-            self.release_directory(release),
+            directory,
         )))
     }
 }
@@ -95,7 +86,7 @@ fn complete(
     given: &SystemSpec,
     driver: &'static dyn Driver,
     prefix: Option<&Path>,
-) -> Result<Registered, SettingError> {
+) -> Result<TestedSystem, SettingError> {
     let mut spec = given.clone();
     if !spec.is_driverless() && !spec.has_workload() {
         spec.complete_read_modes(driver);
@@ -116,40 +107,46 @@ fn complete(
             format!("`{name}` is not an option; add it to [options]"),
         ));
     }
-    // A system outlives all runs, and there is only one for each file.
-    let spec: &'static SystemSpec = Box::leak(Box::new(spec));
-    let claim = |mode: &'static ReadModeSpec| mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
-    let modes = spec.read_modes.iter().map(|mode| ReadModeInfo {
-        name: &mode.name,
-        claim: claim(mode),
-        promise: mode.promise.as_deref().unwrap_or(claim(mode)),
-        how: &mode.how,
-        asked: match mode.on_observers {
-            true => Asked::Observers,
-            false => Asked::Voters,
-        },
-        trusts_clocks: mode.lease,
-    });
-    let workloads = match spec.workloads.is_empty() {
-        true => vec![REGISTER],
-        false => spec.workloads.iter().map(String::as_str).collect(),
+    spec.check_name_lengths()?;
+    let read_modes = match spec.is_driverless() {
+        true => vec![OfferedMode::from(&NO_READS)],
+        false => spec.read_modes.iter().map(offered).collect(),
     };
-    let unsafe_modes = spec.read_modes.iter().filter(|mode| mode.is_unsafe);
-    Ok(Registered {
-        given: given.clone(),
-        spec,
+    let spec = Arc::new(spec);
+    let file = FileSystem {
+        spec: Arc::clone(&spec),
         release: given.release(driver)?,
-        unsafe_modes: unsafe_modes.map(|mode| mode.name.as_str()).collect(),
-        read_modes: Vec::leak(modes.collect()),
-        workloads,
         actions: match spec.is_external() {
             true => spec.fault_actions(),
             false => spec.all_actions(&sample.driver),
         },
         plain: driver,
-        sample: Box::leak(Box::new(sample)),
+        reports_leader: sample.driver.reports_leader(),
+        has_cas: sample.driver.has_cas(),
+        driver: match spec.client {
+            Some(_) => sample.driver.into(),
+            None => SharedDriver::Plain(driver),
+        },
         prefix: prefix.map(Path::to_owned),
-    })
+    };
+    Ok(TestedSystem::new(spec, read_modes, Source::File(Box::new(file))))
+}
+
+fn offered(mode: &ReadModeSpec) -> OfferedMode {
+    let claim = mode.claim.as_deref().unwrap_or(CLAIM_DEFAULT);
+    OfferedMode {
+        name: mode.name.clone(),
+        claim: claim.to_owned(),
+        promise: mode.promise.as_deref().unwrap_or(claim).to_owned(),
+        how: mode.how.clone(),
+        asked: if mode.on_observers {
+            Asked::Observers
+        } else {
+            Asked::Voters
+        },
+        trusts_clocks: mode.lease,
+        is_unsafe: mode.is_unsafe,
+    }
 }
 
 impl SystemSpec {
@@ -174,6 +171,24 @@ impl SystemSpec {
     #[must_use]
     pub fn sets_clients(&self) -> bool {
         self.clients.is_some()
+    }
+
+    /// Faults store the names of groups and actions inline.
+    fn check_name_lengths(&self) -> Result<(), SettingError> {
+        let groups = self.node_groups(1).into_iter().map(|(name, _)| ("group", name));
+        let actions = self.actions.iter().map(|it| ("action", &*it.name));
+        let faults = self.fault_names().map(|name| ("fault", name));
+        match groups
+            .chain(actions)
+            .chain(faults)
+            .find(|(_, name)| name.len() > NAME_BYTES_MAX)
+        {
+            Some((table, name)) => Err(SettingError::at(
+                &[table],
+                format!("`{name}` has more than {NAME_BYTES_MAX} bytes; use a shorter name"),
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Without read modes, takes the driver's first one for each workload. Then fills in the driver's claims.
@@ -225,47 +240,23 @@ impl SystemSpec {
     }
 }
 
-impl System for Registered {
-    fn name(&self) -> &'static str {
-        &self.spec.name
-    }
-
-    fn summary(&self) -> &'static str {
-        &self.spec.summary
-    }
-
-    fn read_modes(&self) -> &'static [ReadModeInfo] {
-        if self.spec.is_driverless() {
-            &[NO_READS]
-        } else {
-            self.read_modes
-        }
-    }
-
-    fn spec(&self) -> Option<&SystemSpec> {
-        Some(self.spec)
-    }
-
-    fn properties(&self) -> Properties<'_> {
-        let keys = self.spec;
+impl FileSystem {
+    pub(crate) fn properties(&self) -> Properties<'_> {
+        let keys = &*self.spec;
+        let has_leader = keys.leader && keys.protocol != Protocol::Maelstrom && self.reports_leader;
+        let has_terms = has_leader && self.driver.reports_election_terms();
         Properties {
+            has_election_safety: keys.election_safety.unwrap_or(has_terms),
             era: keys.era.as_deref().unwrap_or(Properties::DEFAULT.era),
             clock_drift_option: keys.clock_drift_option.as_deref(),
             has_observers: keys.observers,
             has_sessions: keys.sessions,
             needs_real_disks: keys.unsupported.disks.as_deref(),
-            unsafe_modes: &self.unsafe_modes,
             release: self.release.as_ref(),
-            driver: match self.spec.client {
-                Some(_) => &self.sample.driver,
-                None => self.plain,
-            },
-            workloads: Some(&self.workloads),
+            driver: &*self.driver,
             versions: self.spec.versions.as_deref(),
-            has_leader: self.spec.leader
-                && self.spec.protocol != Protocol::Maelstrom
-                && self.sample.driver.reports_leader(),
-            has_cas: self.sample.driver.has_cas(),
+            has_leader,
+            has_cas: self.has_cas,
             default_size: ClusterSize {
                 voters: self.spec.default_nodes(),
                 clients: keys
@@ -281,7 +272,7 @@ impl System for Registered {
                         "snapshot-isolation",
                         "parallel-snapshot-isolation",
                     ]
-                    .contains(&mode.claim)
+                    .contains(&&*mode.claim)
                     .then_some("own-rule")
                 },
                 None => Properties::DEFAULT.fallback_claim,
@@ -300,11 +291,11 @@ impl System for Registered {
         }
     }
 
-    fn check_option(&self, name: &str, value: &str) -> Result<(), String> {
-        self.spec.check_option(name, value)
-    }
-
-    fn check_cluster(&self, voters: u16, options: &BTreeMap<String, String>) -> Result<Vec<String>, String> {
+    pub(crate) fn check_cluster(
+        &self,
+        voters: u16,
+        options: &BTreeMap<String, String>,
+    ) -> Result<Vec<String>, String> {
         if self.spec.fixed_size && voters != self.spec.default_nodes() {
             return Err(format!(
                 "{} has exactly {} nodes; omit --nodes",
@@ -323,7 +314,7 @@ impl System for Registered {
         self.spec.check_preconditions(&plan.hosts.0[0])
     }
 
-    fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
+    pub(crate) fn node_command(&self, spec: &NodeSpec<'_>) -> Command {
         if !self.spec.processes.is_empty() {
             let mut supervisor = Command::new(spec.binary);
             supervisor.arg("supervise").arg(state_dir(spec.id));
@@ -353,11 +344,7 @@ fn with_program(program: Option<&Path>) -> Vec<(String, String)> {
     Vec::from_iter(program.map(|path| (PROGRAM.to_owned(), path.display().to_string())))
 }
 
-impl Program for Registered {
-    fn releases(&self) -> &'static [Release] {
-        self.spec.server.as_ref().map_or(&[], |server| server.releases())
-    }
-
+impl Program for FileSystem {
     fn missing(&self, program: Option<&Path>) -> Option<Missing> {
         let of_included = || {
             self.spec

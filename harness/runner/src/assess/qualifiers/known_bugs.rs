@@ -46,11 +46,11 @@ fn sentences(test: &Test, results: &RunResults, finding: &Finding) -> Vec<String
         messages: &Vec::from_iter(messages.map(String::as_str)),
         faults: &Vec::from_iter(faults.map(|it| it.kind.as_str())),
         read_modes: &Vec::from_iter(finding.subject.split(JOINT)),
-        workload: &test.workload,
-        options: &test.options,
+        workload: &test.load.workload,
+        options: &test.settings,
         nodes: test.layout().voters,
     };
-    let bugs = test.spec().into_iter().flat_map(|spec| spec.known_bugs(&found));
+    let bugs = test.spec().known_bugs(&found).into_iter();
     let system = results.system_with_version();
     bugs.map(|(text, url)| format!("this fits a known problem of {system}: {text}; see {url}"))
         .collect()

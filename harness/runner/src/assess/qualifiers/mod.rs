@@ -65,7 +65,7 @@ fn apply_clocks(run: &Recording, results: &mut RunResults, acceleration: Option<
             .into_iter()
             .for_each(|it| it.note_bypass(problem.clone()));
     } else if let Some(acceleration) = acceleration {
-        let have_faults_begun = run.test.schedule.events.is_empty() || !run.faults.is_empty();
+        let have_faults_begun = run.test.faults.schedule.events.is_empty() || !run.faults.is_empty();
         acceleration.qualify(assessment, &mut results.claims, have_faults_begun);
     }
 }

@@ -12,7 +12,11 @@ use crate::config::unpromised;
 const NAME: &str = "no-guarantee";
 
 pub(super) fn apply(run: &Recording, assessment: &mut Assessment) {
-    let byzantine = unpromised(run.system, byzantine_nodes(&run.faults), run.test.layout().voters);
+    let byzantine = unpromised(
+        &run.system,
+        byzantine_nodes(&run.faults),
+        run.test.layout().voters,
+    );
     let Some(why) = byzantine.or_else(|| run.messages.as_ref()?.misnamed()) else {
         return;
     };

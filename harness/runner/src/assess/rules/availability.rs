@@ -9,7 +9,7 @@ use crate::check::invariants::AVAILABILITY;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let (test, facts, served) = (&run.test, &run.facts, &run.examined.served);
-    let Some(required) = test.availability else {
+    let Some(required) = test.options.availability else {
         return Vec::new();
     };
     let is_undisturbed = facts.errors.is_empty()
@@ -33,7 +33,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let advice = || {
         format!(
             "give a --fault-time longer than --op-timeout (now {}), and enough --concurrency for the rate",
-            test.op_timeout
+            test.load.op_timeout
         )
     };
     outcomes.extend(conditions([condition(

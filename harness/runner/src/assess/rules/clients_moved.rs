@@ -33,13 +33,14 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             )
         })
         .collect();
-    let advice = || match test.move_every {
+    let advice = || match test.options.move_every {
         Some(_) => {
             "lower --move-every. If only the leader serves these reads, add faults that replace it".to_owned()
         }
         None => "add --move-every 300ms".to_owned(),
     };
-    let are_meant_to_move = test.move_every.is_some() || !test.writes_avoid_faults;
+    let are_meant_to_move =
+        test.options.move_every.is_some() || !test.options.writes_avoid_faults.unwrap_or_default();
     Some(Condition {
         required: are_meant_to_move
             && stationary

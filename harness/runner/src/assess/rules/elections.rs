@@ -27,7 +27,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 
 /// An explicit claim of election safety is tested only if a leader has reported its term.
 fn terms_reported(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
-    test.spec().filter(|spec| spec.election_safety == Some(true))?;
+    Some(test.spec()).filter(|spec| spec.election_safety == Some(true))?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
     let problem = (!test.without_other_groups(nemesis).iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());

@@ -18,7 +18,12 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 fn evaluate(run: &Recording) -> Option<Condition> {
     let test = &run.test;
     // A fault that names its nodes need not hit the leader.
-    let mut aimed = test.schedule.events.iter().filter(|fault| fault.nodes.is_empty());
+    let mut aimed = test
+        .faults
+        .schedule
+        .events
+        .iter()
+        .filter(|fault| fault.nodes.is_empty());
     if run.scale.failover == Failover::Never || !aimed.any(|fault| test.removes_client_leader(fault)) {
         return None;
     }
@@ -31,14 +36,14 @@ fn evaluate(run: &Recording) -> Option<Condition> {
                         in the system file, so that the run does not wait for one"
                     .to_owned();
         }
-        let wait = test.schedule.failover_wait_ms.map(Span::millis);
-        let more_time = match (&test.schedule_file, wait) {
+        let wait = test.faults.schedule.failover_wait_ms.map(Span::millis);
+        let more_time = match (&test.options.schedule, wait) {
             (Some(_), _) => format!(
                 "set `wait-for-failover = \"{}\"` at the top of the schedule, which holds the fault until a failover",
                 wait.map_or(Span(FAILOVER_WAIT), |wait| Span(FAILOVER_WAIT.max(2 * wait.0)))
             ),
             (None, None) => "omit --fault-time, so that the fault is held until a failover".to_owned(),
-            _ if run.scale.adapts() && !test.has_derived_time_limit => {
+            _ if run.scale.adapts() && !test.load.has_derived_time_limit => {
                 "omit --time-limit, so that the run lasts as long as the system's failovers need".to_owned()
             }
             (None, Some(wait)) => format!(
@@ -46,7 +51,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
                 run.see_logs()
             ),
         };
-        match test.spec().is_some_and(|spec| !spec.majority) {
+        match !test.spec().majority {
             true => more_time + ". If the leader is fixed, set `failover = false` in the system file",
             false => more_time,
         }

@@ -10,9 +10,14 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 fn evaluate(run: &Recording) -> Option<Condition> {
-    let scheduled = run.test.schedule.kinds();
-    let omitted = run.test.nemesis.iter().filter(|kind| !scheduled.contains(kind));
-    let (problems, advice) = match run.test.omission.is_some() {
+    let scheduled = run.test.faults.schedule.kinds();
+    let omitted = run
+        .test
+        .faults
+        .kinds
+        .iter()
+        .filter(|kind| !scheduled.contains(kind));
+    let (problems, advice) = match run.test.faults.omission.is_some() {
         true => (
             vec![
                 match run.faults.is_empty() {

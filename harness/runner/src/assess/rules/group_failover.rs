@@ -14,6 +14,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 fn evaluate(run: &Recording) -> Option<Condition> {
     let (test, faults, events) = (&run.test, &run.faults, &run.nemesis);
     let scoped = test
+        .faults
         .schedule
         .events
         .iter()
@@ -37,7 +38,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     };
     let outcomes = Vec::from_iter(groups.iter().filter(fails_over).filter_map(outcome));
     let problems = Vec::from_iter(outcomes.iter().flatten().cloned());
-    let advice = || match (&test.schedule_file, test.schedule.failover_wait_ms) {
+    let advice = || match (&test.options.schedule, test.faults.schedule.failover_wait_ms) {
         (Some(_), None) => {
             "set `wait-for-failover = \"60s\"` at the top of the schedule, which holds the fault until a failover"
         }

@@ -12,8 +12,8 @@ use splitbrain_reports::results::FaultRecord;
 
 use crate::assess::Recording;
 use crate::assess::outcome::Outcome;
+use crate::config::derived::Adaptation;
 use crate::config::minority::partial_replicas;
-use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
 use crate::config::time_scale::Failover;
 use crate::config::voids_trust_in_clocks;
@@ -32,7 +32,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     ));
     let others = [
         without_volumes(run),
-        without_one_way_leader(run),
+        of_short_schedule(run),
         run.leases.as_ref().and_then(|it| it.limit(test)),
         without_io_uring(&facts.teardown.without_io_uring),
         stall_limit(test),
@@ -47,7 +47,8 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
             Limit::of_configuration("short-secret", detail, Some("use a longer one".to_owned()))
         }),
         facts
-            .has_no_cas
+            .adaptations
+            .contains(&Adaptation::NoCas)
             .then(|| Limit::of_configuration("cas", "the system has no cas, so none was sent", None)),
     ];
     limits.extend(others.into_iter().flatten());
@@ -64,6 +65,7 @@ fn of_test(test: &Test) -> Vec<Limit> {
     limits.extend(exempt_groups(test));
     limits.extend(leader_of_other_data(test));
     if test
+        .faults
         .schedule
         .events
         .iter()
@@ -78,11 +80,11 @@ fn of_test(test: &Test) -> Vec<Limit> {
             "use the workload register, with a --concurrency of three clients per node and read mode";
         limits.push(Limit::of_configuration("spare", detail, Some(advice.to_owned())));
     }
-    if test.upgrade_to.is_some() && !test.nemesis.contains(&FaultKind::Upgrade) {
+    if test.upgrade_to.is_some() && !test.faults.kinds.contains(&FaultKind::Upgrade) {
         let advice = Some("add the fault upgrade".to_owned());
         limits.push(Limit::of_run("upgrade", "--upgrade-to had no effect", advice));
     }
-    for sentence in &test.unavailable_faults {
+    for sentence in &test.faults.unavailable {
         let advice = Some("`splitbrain doctor` shows how to enable these faults".to_owned());
         limits.push(Limit::of_configuration("unavailable-fault", sentence, advice));
     }
@@ -91,18 +93,18 @@ fn of_test(test: &Test) -> Vec<Limit> {
 
 /// The `[[limit]]` tables of the system file that apply.
 fn settings(test: &Test) -> Vec<Limit> {
-    let limits = test.spec().map(|spec| spec.limits(&test.workload, &test.options));
+    let limits = test.spec().limits(&test.load.workload, &test.settings);
     let limit = |(text, settings): (&str, Vec<String>)| {
         let option = crate::config::rerun::quoted(&settings.join(","));
         let advice = (!settings.is_empty()).then(|| format!("to remove this, add --option {option}"));
         Limit::of_configuration("setting", text, advice)
     };
-    limits.into_iter().flatten().map(limit).collect()
+    limits.into_iter().map(limit).collect()
 }
 
 /// The system places the replicas, so a fault can take effect without reaching one.
 fn nodes_without_data(test: &Test) -> Option<Limit> {
-    let replicas = partial_replicas(test).filter(|_| !test.schedule.events.is_empty())?;
+    let replicas = partial_replicas(test).filter(|_| !test.faults.schedule.events.is_empty())?;
     let detail = format!(
         "the data is on only {replicas} of {} nodes, so the faults may have missed it",
         test.layout().voters
@@ -113,7 +115,7 @@ fn nodes_without_data(test: &Test) -> Option<Limit> {
 
 fn exempt_groups(test: &Test) -> Option<Limit> {
     let names = test.exempt_groups().join(", ");
-    (!names.is_empty() && !test.schedule.events.is_empty()).then(|| {
+    (!names.is_empty() && !test.faults.schedule.events.is_empty()).then(|| {
         let detail = format!("these groups are exempt from faults: {names}");
         Limit::of_configuration("exempt-groups", detail, None)
     })
@@ -146,29 +148,30 @@ fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
 fn of_replaced_keys(test: &Test, requests: u64) -> Option<Limit> {
     let writes_max = requests.saturating_mul(test.maelstrom()?.max_txn_length.into());
     let has_transactions = test.workload().ok()?.maelstrom?.starts_with("txn-");
-    (has_transactions && writes_max >= test.mix.ops_per_key && !test.schedule.events.is_empty()).then(|| {
-        let detail =
-            "failed writes also replace keys, so a commit that was lost in an outage may never be read";
-        Limit::of_configuration(
-            "replaced-keys",
-            detail,
-            Some("raise --ops-per-key, or --max-writes-per-key of `splitbrain maelstrom`".to_owned()),
-        )
-    })
+    (has_transactions && writes_max >= test.load.mix.ops_per_key && !test.faults.schedule.events.is_empty())
+        .then(|| {
+            let detail =
+                "failed writes also replace keys, so a commit that was lost in an outage may never be read";
+            Limit::of_configuration(
+                "replaced-keys",
+                detail,
+                Some("raise --ops-per-key, or --max-writes-per-key of `splitbrain maelstrom`".to_owned()),
+            )
+        })
 }
 
 /// The read modes that were omitted because the clock faults exceed what they tolerate.
 fn skipped_read_modes(test: &Test) -> Option<Limit> {
     let system = test.system().ok().filter(|_| test.has_all_read_modes)?;
     let options: Vec<String> = test
-        .options
+        .settings
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
     let trusting = system.read_modes().iter().filter(|mode| mode.trusts_clocks);
     let skipped = trusting.filter(|mode| test.read_modes.iter().all(|it| it.name != mode.name));
-    let names = Vec::from_iter(skipped.map(|mode| mode.name)).join(", ");
-    (!names.is_empty() && voids_trust_in_clocks(system, &test.nemesis, &options)).then(|| {
+    let names = Vec::from_iter(skipped.map(|mode| mode.name.clone())).join(", ");
+    (!names.is_empty() && voids_trust_in_clocks(system, &test.faults.kinds, &options)).then(|| {
         let detail =
             format!("reads by {names} are untested, because the clock faults exceed what they tolerate");
         Limit::of_run(
@@ -226,22 +229,18 @@ fn of_libfaketime(effects: &[Effects]) -> Option<Limit> {
 fn without_volumes(run: &Recording) -> Option<Limit> {
     let names = run.facts.setting.containers.without_volumes.join(", ");
     let detail = format!("disk faults do not affect containers without a volume of their own: {names}");
-    (run.test.schedule.needs(HostFeature::Disks) && !names.is_empty())
+    (run.test.faults.schedule.needs(HostFeature::Disks) && !names.is_empty())
         .then(|| Limit::of_configuration("volumes", detail, None))
 }
 
-/// A short time limit selects fixed times, which do not wait for a leader that cannot receive.
-fn without_one_way_leader(run: &Recording) -> Option<Limit> {
-    let test = &run.test;
-    let has_all_partitions = test.nemesis.contains(&FaultKind::Partition)
-        && test
-            .fault_variants
-            .iter()
-            .all(|it| it.kind() != FaultKind::Partition);
-    let is_omitted = has_all_partitions && !test.is_paced && !has_own_timing(test) && !run.scale.is_base;
-    (is_omitted && run.scale.failover == Failover::Expected).then(|| {
-        let detail = "the run was too short to test a leader that can send but not receive";
-        Limit::of_configuration("one-way-leader", detail, Some("omit --time-limit".to_owned()))
+/// A time limit may leave no room for some of the default episodes.
+fn of_short_schedule(run: &Recording) -> Option<Limit> {
+    let faults = &run.test.faults;
+    let (injected, all) = (faults.schedule.events.len(), faults.first_pass);
+    (injected < all && faults.omission.is_none() && !run.facts.is_shortened).then(|| {
+        let detail =
+            format!("the time limit left room for {injected} of the {all} faults of the default episodes");
+        Limit::of_configuration("short-schedule", detail, Some("omit --time-limit".to_owned()))
     })
 }
 
@@ -267,6 +266,7 @@ fn without_io_uring(programs: &[String]) -> Option<Limit> {
 /// The limit of a run that stalls a virtual clock. Converting all socket timeouts at that rate would disable them.
 fn stall_limit(test: &Test) -> Option<Limit> {
     let stalls = test
+        .faults
         .schedule
         .events
         .iter()
@@ -278,7 +278,7 @@ fn stall_limit(test: &Test) -> Option<Limit> {
 
 /// The limit of a run in which virtual clocks drift.
 fn drift_limit(test: &Test) -> Option<Limit> {
-    let drifts = test.schedule.kinds().contains(&FaultKind::Drift) && test.skews_virtual_clocks();
+    let drifts = test.faults.schedule.kinds().contains(&FaultKind::Drift) && test.skews_virtual_clocks();
     let detail = "under drift, socket timeouts last up to 17% too long, and timers that read the CPU's time stamp counter do not drift";
     drifts.then(|| Limit::of_configuration("drift", detail, None))
 }
@@ -296,6 +296,7 @@ fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use std::os::unix::process::ExitStatusExt as _;
 
     use super::*;
@@ -315,7 +316,7 @@ mod tests {
             ("--nodes 5", false),
         ] {
             let line = format!("splitbrain run --system {} {options}", system.display());
-            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
             let is_reported = of_test(&test)
                 .iter()
                 .any(|it| it.detail.contains("only 3 of 5 nodes"));
@@ -340,7 +341,9 @@ mod tests {
             ("--nemesis none", None),
         ] {
             let line = format!("splitbrain run --system {} {options}", system.display());
-            let limit = exempt_groups(&configure(TestOptions::from_command(&line).unwrap()).unwrap());
+            let limit = exempt_groups(
+                &configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap(),
+            );
             let names = limit.as_ref().and_then(|it| it.detail.split(": ").nth(1));
             assert_eq!(names, expected, "{options}");
         }
@@ -382,7 +385,7 @@ mod tests {
     fn corruption_on_a_minority_excuses_its_nodes() {
         let is_reported = |nemesis: &str| {
             let line = format!("splitbrain run --system etcd --nemesis {nemesis}");
-            let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
             of_test(&test).iter().any(|it| it.name == "corrupted-nodes")
         };
         assert!(is_reported("corrupt-file:minority-bit-flip") && !is_reported("kill"));
@@ -401,7 +404,7 @@ mod tests {
             "splitbrain run --system {} --workload list-append --nemesis partition --ops-per-key 400",
             system.display()
         );
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let is_reported = |requests| of_replaced_keys(&test, requests).is_some();
         assert_eq!([99, 100].map(is_reported), [false, true]);
     }
@@ -411,7 +414,7 @@ mod tests {
         let limit = |workload, indeterminate| {
             let line = format!("splitbrain run --system mongodb --workload {workload}");
             let options = TestOptions::from_command(&line).unwrap();
-            of_counter(&configure(options).unwrap(), indeterminate)
+            of_counter(&configure(options, &Registry::default()).unwrap(), indeterminate)
         };
         assert!(limit("counter", 7).unwrap().detail.contains("(7)"));
         assert!(limit("counter", 0).or(limit("set", 7)).is_none());

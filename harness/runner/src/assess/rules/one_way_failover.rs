@@ -33,7 +33,7 @@ fn failover(
 ) -> Option<Condition> {
     let is_one_way = |fault: &&FaultRecord| {
         let is_minority = fault.nodes.len() == 1 || 2 * fault.nodes.len() < test.layout().voters;
-        let mut scheduled = test.schedule.events.iter().filter(|it| it.id == fault.id);
+        let mut scheduled = test.faults.schedule.events.iter().filter(|it| it.id == fault.id);
         scale.failover == Failover::Expected && is_minority && scheduled.any(ScheduledFault::is_one_way)
     };
     let causes = changes

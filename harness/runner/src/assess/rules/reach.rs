@@ -137,7 +137,7 @@ impl<'a> Observed<'a> {
             let mut exits = self.reach.exits_ns.iter();
             exits.any(|(it, at_ns)| it == node && *at_ns <= fault.felt_ns().start)
         };
-        let has_files = |node: &Node| self.test.spec().is_none() || self.files_of(*node).next().is_some();
+        let has_files = |node: &Node| !self.test.spec().has_file() || self.files_of(*node).next().is_some();
         let stops = |kind| matches!(kind, FaultKind::Kill | FaultKind::Pause);
         let who = names(&targets);
         if targets.iter().all(has_exited) {
@@ -185,7 +185,9 @@ impl<'a> Observed<'a> {
 
     /// Why disk faults miss the data of this node, which then survives them whatever the server does.
     fn missed_data(&self, node: Node) -> Option<String> {
-        let has_containers = self.test.spec()?.has_containers();
+        let has_containers = Some(self.test.spec())
+            .filter(|it| it.has_file())?
+            .has_containers();
         let (paths, has_synced) = (self.data_off_disk(node), self.has_synced(node));
         let has_files = self.files_of(node).next().is_some();
         if has_containers && self.containers.has_no_volume {
@@ -251,7 +253,7 @@ impl<'a> Observed<'a> {
     fn reached(&self, faults: &[FaultRecord]) -> Condition {
         // The links of the clients, and each command of an existing cluster, are tested by no other variant.
         // So is a scope that the user requested, and the loss of a node's data.
-        let requests = Request::split(&self.test.nemesis, &self.test.fault_variants);
+        let requests = Request::split(&self.test.faults.kinds, &self.test.faults.variants);
         let is_requested = |scope: &Scope| requests.iter().any(|it| it.scope == Some(*scope));
         let type_of = |fault: &FaultRecord| {
             let is_action = self.test.is_external() && fault.kind == FaultKind::Action.name();
@@ -295,7 +297,7 @@ impl<'a> Observed<'a> {
                 .filter(|it| it.no_effect.is_none())
                 .filter_map(scope),
         );
-        seen.extend(self.test.fault_variants.iter().filter_map(|it| it.scope()));
+        seen.extend(self.test.faults.variants.iter().filter_map(|it| it.scope()));
         let problem = |fault: &FaultRecord| {
             let scope = scope(fault).filter(|it| seen.insert(*it))?;
             Some(format!(
@@ -305,7 +307,7 @@ impl<'a> Observed<'a> {
         };
         let problems = Vec::from_iter(faults.iter().filter_map(problem));
         Condition {
-            required: self.test.schedule_file.is_some(),
+            required: self.test.options.schedule.is_some(),
             ..condition(SCOPES_REACHED, "", &problems, || {
                 "use a scope with traffic, or longer faults".to_owned()
             })
@@ -317,7 +319,7 @@ impl<'a> Observed<'a> {
             _ if self.test.is_external() => {
                 "make the [[fault]] act on the server's processes, and on the addresses that the nodes use for each other"
             }
-            true if self.test.spec().is_some_and(|file| file.has_containers()) => {
+            true if self.test.spec().has_containers() => {
                 "give each service a volume of its own at every directory with data, and a tmpfs for temporary files"
             }
             true => "make the server write and sync its files in its data directory, during the fault",
@@ -350,7 +352,7 @@ impl<'a> Observed<'a> {
             (self.has_synced(node) && !paths.is_empty())
                 .then(|| format!("{node} also wrote {paths}, where disk faults have no effect"))
         };
-        let applies = self.test.spec().is_some_and(|file| !file.has_containers());
+        let applies = self.test.spec().has_file() && !self.test.spec().has_containers();
         let loses_power = |kind| applies && matches!(kind, FaultKind::Power | FaultKind::TornWrite);
         let nodes = all_targets(faults.iter().filter(|it| is_of(it, loses_power)));
         let advice = || "make the server keep its files in its data directory".to_owned();

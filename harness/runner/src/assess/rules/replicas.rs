@@ -15,7 +15,8 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     if let Some(mismatch) = first_violation(run) {
         return violation(&REPLICATION, &test.system, &mismatch.sentence, |_| {});
     }
-    let is_unchecked = facts.final_reads.is_some() && test.nodes.len() > 1 && facts.replicas.compared == 0;
+    let is_unchecked =
+        facts.final_reads.is_some() && test.cluster.nodes.len() > 1 && facts.replicas.compared == 0;
     let detail = "the data of the nodes was not compared, because they report no digests";
     Vec::from_iter(is_unchecked.then(|| Outcome::Limit(Limit::of_run("replicas-compared", detail, None))))
 }

@@ -92,10 +92,10 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
     let mut kinds = counts.iter().zip(refused);
     let is_refused = kinds.any(|((_, wanted, count), refused)| *wanted && *count < least && refused > *count);
     let advice = || {
-        if period.start == 0 && !run.faults.is_empty() && !test.schedule.waits_for_load {
+        if period.start == 0 && !run.faults.is_empty() && !test.faults.schedule.waits_for_load {
             "set `wait-for-load = true` at the top of the schedule, which delays the faults until clients have been served".to_owned()
         } else if 4 * failed > all || is_refused {
-            let timeout = test.op_timeout;
+            let timeout = test.load.op_timeout;
             format!(
                 "{failed} of {all} operations {when} failed: {}. If they timed out, raise --op-timeout (now {timeout})",
                 run.see_logs()
@@ -108,7 +108,7 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
         } else if test.has_own_workload() {
             "too few of these operations were sent: make `generate` produce both updates and READS, or remove from READS what only `final` produces".to_owned()
         } else {
-            let more = if test.rate.is_some() {
+            let more = if test.load.rate.is_some() {
                 "--rate"
             } else {
                 "--concurrency"

@@ -119,7 +119,7 @@ impl Unserved {
             (_, Some(exemption)) => gap(exemption, see_node_logs(test)),
             (None, _) if self.refused().any(|it| it.is_slow) => gap(
                 "the system may only be slower than the timeout",
-                &format!("raise --op-timeout (now {})", test.op_timeout),
+                &format!("raise --op-timeout (now {})", test.load.op_timeout),
             ),
             (None, _) => gap("too few requests failed to report a finding", "raise --rate"),
             _ if self.is_host_busy() => gap("the host may be overloaded", "stop other programs"),
@@ -136,7 +136,7 @@ impl Unserved {
                     .extend((first.last_failure.cause == Cause::Timeout).then(|| {
                         format!(
                             "if the system is only slow, raise --op-timeout (now {})",
-                            test.op_timeout
+                            test.load.op_timeout
                         )
                     }));
                 (finding.key, finding.last_served_ns) = (first.key, first.last_served_ns);
@@ -203,7 +203,7 @@ impl Unserved {
 /// For an operation that a node has never served: which nodes do, and how to declare that.
 fn never_served(test: &Test, pending: &Pending) -> Option<String> {
     let nodes = test.all_nodes();
-    let declaration = match test.spec().filter(|_| test.maelstrom().is_none()) {
+    let declaration = match Some(test.spec()).filter(|_| test.maelstrom().is_none()) {
         None => "",
         Some(_) if pending.has_role => "; if that is intended, set `standbys = true` in the system file",
         Some(_) => {
@@ -269,11 +269,16 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::options::TestOptions;
+    use crate::config::registry::Registry;
     use crate::recording::Failure;
     use std::time::Duration;
 
     fn test() -> Test {
-        configure(TestOptions::from_command("splitbrain run").unwrap()).unwrap()
+        configure(
+            TestOptions::from_command("splitbrain run").unwrap(),
+            &Registry::default(),
+        )
+        .unwrap()
     }
 
     fn outcome(change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
@@ -437,7 +442,7 @@ mod tests {
             tempfile::Builder::new().prefix("a job").tempdir().unwrap(),
             test(),
         );
-        test.store = store.path().canonicalize().unwrap();
+        test.edit().store = store.path().canonicalize().unwrap();
         let error = format!("cannot open {}/a/nodes/n2/data/wal", test.store.display());
         let RuleOutcome::Violated(finding) = outcome_of(&test, |it| it.pending[0].last_failure.error = error)
         else {
@@ -457,7 +462,7 @@ mod tests {
             "splitbrain run --system {} --nemesis none --allow-external",
             file.display()
         );
-        let existing = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let existing = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(see_node_logs(&existing), "see the servers' own logs");
         assert!(see_node_logs(&test()).contains("nodes/"));
     }

@@ -34,7 +34,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         outcomes.push(Outcome::Finding(finding));
     }
     outcomes.extend(suite.dropped_lines.iter().cloned().map(Outcome::Finding));
-    if test.stop_on_violation && !violations.is_empty() {
+    if test.stops_on_violation() && !violations.is_empty() {
         outcomes.push(early_stop::gap("failed assertion or forbidden line"));
     }
     outcomes.extend(

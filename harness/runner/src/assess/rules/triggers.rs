@@ -11,9 +11,15 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 fn evaluate(run: &Recording) -> Option<Condition> {
-    run.test.schedule.triggers().next()?;
+    run.test.faults.schedule.triggers().next()?;
     let problem = |(id, reason): &(u32, String)| {
-        let fault = run.test.schedule.events.iter().find(|fault| fault.id == *id)?;
+        let fault = run
+            .test
+            .faults
+            .schedule
+            .events
+            .iter()
+            .find(|fault| fault.id == *id)?;
         Some(format!("fault {id} ({}): {reason}", fault.variant))
     };
     let problems: Vec<String> = run.facts.missed.iter().filter_map(problem).collect();

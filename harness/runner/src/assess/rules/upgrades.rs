@@ -17,7 +17,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 
 /// The condition, if it is not met.
 fn evaluate(test: &Test, effects: &[Effects]) -> Option<Condition> {
-    if test.schedule_file.is_some() || !test.nemesis.contains(&FaultKind::Upgrade) {
+    if test.options.schedule.is_some() || !test.faults.kinds.contains(&FaultKind::Upgrade) {
         return None;
     }
     let round_trip = FaultSpec::upgrade(UpgradeVariant::RoundTrip);
@@ -25,7 +25,7 @@ fn evaluate(test: &Test, effects: &[Effects]) -> Option<Condition> {
     of_changes(
         &changes,
         test.all_nodes().len(),
-        test.fault_variants.contains(&round_trip),
+        test.faults.variants.contains(&round_trip),
     )
 }
 

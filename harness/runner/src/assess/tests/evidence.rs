@@ -13,6 +13,7 @@ use crate::check::RunHistory;
 use crate::config::configure;
 use crate::config::defaults::OK_OPS_MIN;
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::recording::{Change, Event, Facts, FinalReads, Recovery};
 
@@ -59,9 +60,9 @@ struct Run {
 impl Run {
     fn new(options: &str) -> Self {
         let line = format!("splitbrain run --nemesis kill --seed 1 {options}");
-        let mut test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        test.schedule.events.truncate(1);
-        test.read_modes.truncate(2);
+        let mut test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        test.edit().faults.schedule.events.truncate(1);
+        test.edit().read_modes.truncate(2);
         let fault = FaultRecord {
             id: 0,
             kind: "kill".into(),

@@ -19,6 +19,7 @@ use tempfile::TempDir;
 
 use super::{assess, stored};
 use crate::config::Speed;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::history::read_json_lines;
 use crate::recording::{Cause, Comparison, Event, Failure, Mismatch, Pending, Repetition, Setting, Unserved};
@@ -67,7 +68,7 @@ impl Run {
     }
 
     fn results(&self) -> RunResults {
-        assess(&self.directory()).unwrap().results
+        assess(&self.directory(), &Registry::default()).unwrap().results
     }
 }
 
@@ -147,8 +148,11 @@ fn no_prefix_of_the_record_passes_or_has_a_finding() {
 #[test]
 fn no_prefix_of_the_history_passes_or_has_a_finding() {
     let run = Run::of("failover");
-    let stored = stored::completed(&run.directory()).unwrap();
-    assert_eq!(stored::truncation(&run.directory(), &stored).unwrap(), None);
+    let stored = stored::completed(&run.directory(), &Registry::default()).unwrap();
+    assert_eq!(
+        stored::truncation(&run.directory(), &stored, &Registry::default()).unwrap(),
+        None
+    );
     let bytes = run.directory().history().metadata().unwrap().len();
     for end in [bytes - 1, bytes / 2, bytes / 7, 20, 0] {
         run.truncate(&run.directory().history(), end);
@@ -159,7 +163,9 @@ fn no_prefix_of_the_history_passes_or_has_a_finding() {
             "{end}"
         );
         assert!(
-            stored::truncation(&run.directory(), &stored).unwrap().is_some(),
+            stored::truncation(&run.directory(), &stored, &Registry::default())
+                .unwrap()
+                .is_some(),
             "{end}"
         );
     }
@@ -225,12 +231,16 @@ fn lost_service_of_a_killed_run_is_unconfirmed() {
 fn the_results_of_an_unfinished_run_are_derived_again() {
     let run = Run::of("failover").edit(|events| _ = events.pop());
     assert_eq!(
-        stored::completed(&run.directory()).unwrap().verdict,
+        stored::completed(&run.directory(), &Registry::default())
+            .unwrap()
+            .verdict,
         RunVerdict::Unknown
     );
     let run = run.edit(|events| events.push(Event::Finished));
     assert_eq!(
-        stored::results(&run.directory()).unwrap().verdict,
+        stored::results(&run.directory(), &Registry::default())
+            .unwrap()
+            .verdict,
         RunVerdict::Pass
     );
 }
@@ -329,8 +339,8 @@ fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
     let run = Run::of("failover")
         .edit(|events| *events = vec![began, Event::Error("no network".to_owned()), Event::Finished]);
     fs::remove_file(run.directory().history()).unwrap();
-    let mut test = Test::read(&run.directory().test_json()).unwrap();
-    test.speed = Speed::Times(4);
+    let mut test = crate::read_plan(&run.directory(), &Registry::default()).unwrap();
+    test.edit().speed = Speed::Times(4);
     fs::write(run.directory().test_json(), test.to_json()).unwrap();
     let assessment = run.results().assessment;
     assert_eq!(Vec::from_iter(assessment.runs()), [Path::new("faster")]);

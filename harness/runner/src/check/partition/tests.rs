@@ -12,6 +12,7 @@ use crate::check::claims::check_claims;
 use crate::check::long::Outcome;
 use crate::check::{JudgeOptions, RunHistory, memory};
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::workload::Random;
 
@@ -96,7 +97,7 @@ fn write(test: &Test, path: &Path, flaw: Flaw) {
 
 fn test() -> Test {
     let line = "splitbrain run --read-mode log,follower-local";
-    crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap()
+    crate::config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
 }
 
 fn limits(test: &Test) -> JudgeOptions {

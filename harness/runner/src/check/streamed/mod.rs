@@ -83,7 +83,7 @@ impl<'a> Streamed<'a> {
         let is_built_in = WORKLOADS
             .iter()
             .chain(OPT_IN_WORKLOADS)
-            .any(|workload| workload.name == test.workload);
+            .any(|workload| workload.name == test.load.workload);
         let ops = test.ops().filter(|_| is_built_in && test.maelstrom().is_none())?;
         let (path, name) = (file.to_owned(), run_history::open(file).ok()?.1);
         let mut streamed = Self {

@@ -8,6 +8,7 @@ use crate::check::claims::context;
 use crate::check::isolation::{self, strongest_held};
 use crate::check::{JudgeOptions, RunHistory};
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::history::{Buffer, Event, Response};
 use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
@@ -153,20 +154,20 @@ impl Server {
 /// A history of the workload's own generator, as the recorder writes it. Some ops fail or time out, and a few of those that fail
 /// take effect.
 fn history(test: &Test, seed: u64) -> Vec<u8> {
-    let mut generator = (test.ops().unwrap().generator)(&test.mix, seed);
+    let mut generator = (test.ops().unwrap().generator)(&test.load.mix, seed);
     let odds = [20, 60, 200, u64::MAX][seed as usize % 4];
     let mut server = Server {
         random: Random::new(seed, "server"),
         odds,
         updates: Vec::new(),
-        has_lists: test.workload == "list-append",
+        has_lists: test.load.workload == "list-append",
         queue: Vec::new(),
         holder: None,
     };
     let (mut random, mut buffer, threads) = (
         Random::new(seed, "schedule"),
         Buffer::new(&test.header()),
-        test.concurrency,
+        test.load.concurrency,
     );
     let mut processes: Vec<u64> = (0..threads as u64).collect();
     let mut open: Vec<Option<(Op, Option<Response>)>> = vec![None; threads];
@@ -176,7 +177,7 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
         let read_mode = test
             .read_modes
             .iter()
-            .position(|mode| mode.name == test.threads[thread].read_mode)
+            .position(|mode| mode.name == test.load.threads[thread].read_mode)
             .unwrap();
         let process = ProcessId(processes[thread]);
         let mut record = |op: &Op, response: Option<&Response>| {
@@ -250,7 +251,7 @@ fn test_of(workload: &str) -> Test {
     let line = format!(
         "splitbrain run --workload {workload} {keys} --read-mode log,read-index --concurrency 4 --nodes 1"
     );
-    crate::config::configure(TestOptions::from_command(&line).unwrap()).unwrap()
+    crate::config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap()
 }
 
 fn seeds(count: u64) -> std::ops::Range<u64> {

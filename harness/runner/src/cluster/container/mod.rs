@@ -38,7 +38,7 @@ pub(crate) fn observe(test: &Test) -> Containers {
     with_shared_volumes.retain(|node| prepare::shares_volumes(test, node.index()));
     Containers {
         description: prepare::describe(test),
-        lacks_ids: test.spec().is_some_and(SystemSpec::has_containers) && !user::has_all_ids(),
+        lacks_ids: test.spec().has_containers() && !user::has_all_ids(),
         without_volumes,
         has_no_volume,
         with_shared_volumes,

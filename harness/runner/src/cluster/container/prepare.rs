@@ -31,7 +31,7 @@ const OWNED_BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes of a test that has containers, with placeholder data directories.
 fn sample(test: &Test) -> Result<Vec<NodePlan>> {
-    let Some(file) = test.spec().filter(|file| file.has_containers()) else {
+    let Some(file) = Some(test.spec()).filter(|file| file.has_containers()) else {
         return Ok(Vec::new());
     };
     let data = &|node: NodeId| Path::new(DATA).join(node.to_string());

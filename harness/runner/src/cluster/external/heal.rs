@@ -5,6 +5,7 @@ use std::path::Path;
 use splitbrain_nemesis::node::Node;
 
 use super::{External, Pending};
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -15,14 +16,18 @@ use crate::store::{RunDirectory, secrets};
 ///
 /// # Errors
 /// [`Failure::Usage`] if there are any and `is_allowed` is false, and [`Failure::Host`] if one fails.
-pub fn heal(run: &Path, is_allowed: bool) -> Result<Exit> {
+pub fn heal(run: &Path, is_allowed: bool, registry: &Registry) -> Result<Exit> {
     let run = RunDirectory::open(run)?;
     let Some(pending) = Pending::read(run.path())? else {
         output::print("the run left no fault to heal\n");
         return Ok(Exit::Pass);
     };
     let injections = pending.injections();
-    let (external, _) = External::new(&Test::read(&run.test_json())?.unmasked()?, run.path(), pending)?;
+    let (external, _) = External::new(
+        &crate::read_plan(&run, registry)?.unmasked()?,
+        run.path(),
+        pending,
+    )?;
     for injection in injections.iter().rev() {
         let tasks = external.tasks(injection).map_err(Failure::Usage)?;
         let commands = [tasks.heal, tasks.confirm]

@@ -36,6 +36,7 @@ use crate::config::{catalog, rerun};
 use crate::failure::{FIX_PREFIX, Failure, Result};
 use crate::output;
 use crate::store::RunDirectory;
+use splitbrain_systems::TestedSystem;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The exit status of `confirm` for a fault that is in effect, but has applied to no packet.
@@ -82,13 +83,10 @@ fn reach(address: &Address, default_port: u16) -> io::Result<SocketAddr> {
 
 impl External {
     /// Resolves the addresses, and checks that each accepts a connection.
-    fn connect(test: &Test, system: &dyn System, run: &RunDirectory) -> Result<Cluster> {
-        let (port, addresses) = (
-            system.properties().driver.port(),
-            system.spec().map_or(&[][..], SystemSpec::addresses),
-        );
+    fn connect(test: &Test, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
+        let (port, addresses) = (system.properties().driver.port(), system.spec().addresses());
         let (mut addrs, mut problems) = (Vec::new(), Vec::new());
-        for (node, address) in test.nodes.iter().zip(addresses) {
+        for (node, address) in test.cluster.nodes.iter().zip(addresses) {
             match reach(address, port) {
                 Ok(addr) => addrs.push(addr),
                 Err(error) => problems.push(format!(
@@ -124,10 +122,10 @@ impl External {
         let nodes = (1..).zip(&addrs).map(at).collect();
         let placement = Placement {
             addrs,
-            key_prefix: test.key_prefix.clone(),
+            key_prefix: test.load.key_prefix.clone(),
         };
         let (external, driver) = Self::new(test, run.path(), Pending::new(placement))?;
-        let driver = Box::leak(Box::new(driver));
+        let driver = driver.into();
         Ok(Cluster::new(
             &EXISTING,
             Box::new(external),
@@ -138,14 +136,14 @@ impl External {
     }
 
     fn new(test: &Test, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
-        let spec = test.spec().filter(|_| test.is_external());
+        let spec = Some(test.spec()).filter(|_| test.is_external());
         let spec =
             spec.ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
-        let (driver, logs) = (catalog::driver(spec)?, directory);
+        let (driver, logs) = (test.system()?.plain_driver(), directory);
         let plan = test
             .at_sample_site(|site| spec.plan_external(driver, &Site { logs, ..site }, &pending.placement));
         let plan = plan.map_err(|error| Failure::Usage(spec.explain(&error)))?;
-        let mut scheduled: Vec<String> = (test.schedule.events.iter())
+        let mut scheduled: Vec<String> = (test.faults.schedule.events.iter())
             .map(|fault| fault.variant.command_name().to_owned())
             .collect();
         scheduled.sort_unstable();
@@ -155,7 +153,8 @@ impl External {
             hosts: plan.hosts,
             directory: directory.to_owned(),
             scheduled,
-            overtime: Duration::from_millis(test.schedule.failover_wait_ms.unwrap_or(0)) + EXPIRY_MARGIN,
+            overtime: Duration::from_millis(test.faults.schedule.failover_wait_ms.unwrap_or(0))
+                + EXPIRY_MARGIN,
             pending: Mutex::new(pending),
             without_traffic: Mutex::default(),
         };

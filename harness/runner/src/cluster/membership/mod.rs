@@ -23,13 +23,14 @@ pub(super) use self::stepwise::prepare;
 use super::nodes::{Cluster, node_of};
 use super::view::View;
 use crate::history::Clock;
+use splitbrain_systems::TestedSystem;
 
 /// The least time for which the server of a removed node keeps running.
 const LINGER_MIN: Duration = Duration::from_secs(2);
 
 /// The parts of a run that membership changes use.
 pub(crate) struct Context {
-    pub(crate) system: &'static dyn System,
+    pub(crate) system: TestedSystem,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) view: Arc<View>,
     pub(crate) clock: Clock,
@@ -47,7 +48,7 @@ impl Context {
     fn requests(&self) -> Option<Requests> {
         Some(Requests {
             cluster: Arc::clone(&self.cluster),
-            spec: self.system.spec()?.clone(),
+            spec: self.system.spec().clone(),
             clock: self.clock,
             command_timeout: self.start_timeout / 2,
         })

@@ -14,7 +14,7 @@ use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeProcesses, UnexpectedExit};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{CLIENT_PORT, Clocks, NodeAddrs, NodeSpec, Plan, Site, System, SystemSpec};
+use splitbrain_systems::{CLIENT_PORT, Clocks, ClusterPlan, NodeAddrs, NodeSpec, Site, System, SystemSpec};
 
 use super::{Cluster, DISKS};
 use crate::cluster::clocks::{self, CLOCKS};
@@ -30,6 +30,7 @@ use crate::config::test_file::Test;
 use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
 use crate::store::RunDirectory;
+use splitbrain_systems::TestedSystem;
 
 /// The running program, even if its file has been replaced.
 const THIS_PROGRAM: &str = "/proc/self/exe";
@@ -74,14 +75,14 @@ impl Deployment for Managed {
     }
 }
 
-fn build(test: &Test, system: &'static dyn System, run: &RunDirectory) -> Result<Cluster> {
+fn build(test: &Test, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
     // This process runs no other cluster.
     Node::display_from(test.first_node());
     let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
-    let exempt = system.spec().map_or(0, |spec| spec.group_nodes(false));
+    let exempt = system.spec().group_nodes(false);
     let builder = Builder {
         test,
-        system,
+        system: system.clone(),
         run,
         count,
         all: Node::range(count + exempt),
@@ -89,7 +90,7 @@ fn build(test: &Test, system: &'static dyn System, run: &RunDirectory) -> Result
         corruptible: corruptible_nodes(test)?,
     };
     let mut cluster = builder.create_network()?;
-    if let Some(spec) = system.spec() {
+    if let Some(spec) = Some(system.spec()).filter(|it| it.has_file()) {
         builder.prepare_suite(&mut cluster, spec)?;
         builder.prepare_supervisors(&mut cluster, spec)?;
         builder.prepare_upgrade(&mut cluster, spec)?;
@@ -100,7 +101,7 @@ fn build(test: &Test, system: &'static dyn System, run: &RunDirectory) -> Result
 
 struct Builder<'a> {
     test: &'a Test,
-    system: &'static dyn System,
+    system: TestedSystem,
     run: &'a RunDirectory,
     /// How many of `all` nodes, the first ones, are subject to faults.
     count: u16,
@@ -116,22 +117,21 @@ fn unprepared(error: impl std::error::Error + 'static) -> Failure {
 impl Builder<'_> {
     /// A FUSE disk is slow, so the nodes use the host's file system unless a fault needs one.
     fn has_disk(&self, node: Node) -> bool {
-        node.0 <= self.count && (self.test.schedule.needs(HostFeature::Disks) || self.test.counts_syncs())
+        node.0 <= self.count
+            && (self.test.faults.schedule.needs(HostFeature::Disks) || self.test.counts_syncs())
     }
 
     fn data(&self, node: Node) -> PathBuf {
         let name = node.to_string();
         match self.has_disk(node) {
             true => Path::new(DISKS).join(name).join(DATA),
-            false if self.system.spec().is_some_and(SystemSpec::has_containers) => {
-                Path::new(container::DATA).join(name)
-            }
+            false if self.system.spec().has_containers() => Path::new(container::DATA).join(name),
             false => self.run.node(&name).join(DATA),
         }
     }
 
     /// Renders the templates of a system file for this run.
-    fn plan(&self, spec: &SystemSpec, test: &Test) -> Result<Plan> {
+    fn plan(&self, spec: &SystemSpec, test: &Test) -> Result<ClusterPlan> {
         self.at_site(spec, test, |site| render(spec, test, site))
     }
 
@@ -147,7 +147,7 @@ impl Builder<'_> {
         let prefix = spec.package_directory();
         let site = Site {
             nodes: test.layout().voters as u16,
-            options: &Vec::from_iter(test.options.clone()),
+            options: &Vec::from_iter(test.settings.clone()),
             seed: test.seed,
             ip: |id| address(Node(id.0)).into(),
             data: &|id| self.data(Node(id.0)),
@@ -160,13 +160,11 @@ impl Builder<'_> {
     /// Returns the cluster with only its network and addresses.
     fn create_network(&self) -> Result<Cluster> {
         let (test, count, spec) = (self.test, self.count, self.system.spec());
-        let driver = self.system.properties().driver;
+        let driver = self.system.driver();
         let network = Network::with_exempt(count, self.all.len() as u16 - count);
         let network = network.map_err(|error| host("creating the network", &error))?;
-        let workloads = spec.map_or(Ok(Vec::new()), |spec| {
-            let nodes = spec.workload_nodes(count, &Vec::from_iter(test.options.clone()));
-            nodes.map_err(|error| Failure::Usage(spec.explain(&error)))
-        });
+        let workloads = spec.workload_nodes(count, &Vec::from_iter(test.settings.clone()));
+        let workloads = workloads.map_err(|error| Failure::Usage(spec.explain(&error)));
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
         let mut network = network.with_groups(test.fault_groups()?);
         if network.groups().len() > 1 && test.counts_packets() {
@@ -180,7 +178,7 @@ impl Builder<'_> {
         }
         let polled = match test.is_driverless() {
             true => Vec::new(),
-            false => Node::range(count - spec.map_or(0, |spec| spec.group_nodes(true))),
+            false => Node::range(count - spec.group_nodes(true)),
         };
         let at = |node: &Node| NodeAddrs::at(NodeId(node.0), network.address(*node).into());
         let addrs: Vec<NodeAddrs> = network.nodes().iter().map(at).collect();
@@ -197,7 +195,7 @@ impl Builder<'_> {
                 .map(|node| self.data(node))
                 .collect(),
             voters: ids.by_ref().take(test.layout().voters).collect(),
-            observers: ids.take(test.observers).collect(),
+            observers: ids.take(test.cluster.observers).collect(),
             ..Cluster::new(&MANAGED, Box::new(Managed), driver, addrs, self.run.path())
         })
     }
@@ -225,7 +223,7 @@ impl Builder<'_> {
             supervisor::prepare(id, node).map_err(unprepared)?;
         }
         certificates::create(&plan.nodes).map_err(|error| host("creating certificates", &error))?;
-        if self.test.schedule.spares() > 0 {
+        if self.test.faults.schedule.spares() > 0 {
             for node in Node::range(self.count) {
                 membership::prepare(node, self.test.is_spare(node.index()), spec.member_exit_status())
                     .map_err(unprepared)?;
@@ -239,18 +237,18 @@ impl Builder<'_> {
         };
         cluster.addrs.iter_mut().for_each(|at| at.client.set_port(port));
         // Clients use it until this process exits.
-        cluster.driver = Box::leak(Box::new(plan.driver));
+        cluster.driver = plan.driver.into();
         (cluster.plans, cluster.versions) = (plan.nodes, vec![(spec.clone(), plan.hosts)]);
         Ok(())
     }
 
     /// Stores the plans of the new version.
     fn prepare_upgrade(&self, cluster: &mut Cluster, old: &SystemSpec) -> Result<()> {
-        let Some((new, spec)) = self.upgrade.as_ref().and_then(|new| Some((new, new.spec()?))) else {
+        let Some((new, spec)) = self.upgrade.as_ref().and_then(|new| Some((new, new.spec()))) else {
             return Ok(());
         };
-        let Plan { mut nodes, hosts, .. } = self.plan(spec, new)?;
-        if self.test.nemesis.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
+        let ClusterPlan { mut nodes, hosts, .. } = self.plan(spec, new)?;
+        if self.test.faults.kinds.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
             check_differs(&self.plan(old, self.test)?.nodes, &nodes)?;
         }
         if !cluster.versions.is_empty() {
@@ -285,7 +283,7 @@ impl Builder<'_> {
     fn mount(&self, node: Node) -> Result<Mount> {
         let mount = Mount::new(
             &Path::new(DISKS).join(node.to_string()),
-            Profile::of(self.system).disk_model,
+            Profile::of(&self.system).disk_model,
         );
         let mount = mount.map_err(|error| host("mounting a disk", &error))?;
         assert_eq!(
@@ -308,7 +306,7 @@ impl Builder<'_> {
             data: &self.data(node),
             seed: test.seed,
             mutant: test.mutant.as_deref(),
-            options: &Vec::from_iter(test.options.clone()),
+            options: &Vec::from_iter(test.settings.clone()),
             log: NODE_LOG,
             clock_control: (self.system.properties().clocks == Clocks::Orders).then_some(&clock),
             services: self.test.maelstrom().map(|_| maelstrom::SERVICES),
@@ -343,10 +341,15 @@ impl Builder<'_> {
             .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
             .watching_descendants(
-                self.system.spec().is_some() && !is_supervised && test.maelstrom().is_none(),
+                self.system.spec().has_file() && !is_supervised && test.maelstrom().is_none(),
             );
-        let is_skewed =
-            node.0 <= self.count && test.schedule.kinds().into_iter().any(FaultKind::strikes_clocks);
+        let is_skewed = node.0 <= self.count
+            && test
+                .faults
+                .schedule
+                .kinds()
+                .into_iter()
+                .any(FaultKind::strikes_clocks);
         if let Some(clock) = clocks::prepare(test, Path::new(CLOCKS).join(name), namespace, is_skewed)? {
             process = process.with_clock(clock);
         }
@@ -360,11 +363,16 @@ impl Builder<'_> {
 }
 
 /// Renders the templates of a system file at a site, for the number of nodes of the test.
-pub(in crate::cluster) fn render(file: &SystemSpec, test: &Test, site: Site<'_>) -> Result<Plan> {
+pub(in crate::cluster) fn render(file: &SystemSpec, test: &Test, site: Site<'_>) -> Result<ClusterPlan> {
     let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
     let observers = count(test.requested_observers());
     let nodes = count(test.layout().voters).saturating_add(observers);
-    let spares = count(test.schedule.spares());
-    file.plan(catalog::driver(file)?, &Site { nodes, ..site }, observers, spares)
-        .map_err(|error| Failure::Usage(file.explain(&error)))
+    let spares = count(test.faults.schedule.spares());
+    file.plan(
+        test.system()?.plain_driver(),
+        &Site { nodes, ..site },
+        observers,
+        spares,
+    )
+    .map_err(|error| Failure::Usage(file.explain(&error)))
 }

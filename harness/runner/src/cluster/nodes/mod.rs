@@ -23,6 +23,8 @@ use super::{container, restarts, supervisor};
 use crate::config::profile::Profile;
 use crate::failure::{Failure, Result, host};
 pub(super) use managed::{MANAGED, render};
+use splitbrain_drivers::SharedDriver;
+use splitbrain_systems::TestedSystem;
 
 /// Where fault-injecting disks are mounted. It is in the sandbox's own `/run`, so the host does not see them.
 pub(super) const DISKS: &str = "/run/disks";
@@ -38,7 +40,7 @@ pub(crate) struct Cluster {
     processes: NodeProcesses,
     /// The nodes that are exempt from faults. They are in none of the other fields.
     exempt: NodeProcesses,
-    driver: &'static dyn Driver,
+    driver: SharedDriver,
     /// The commands to run when all nodes are ready, if supervisors start them.
     set_up: Option<Vec<Task>>,
     /// How long the timing of health checks may delay the start.
@@ -69,7 +71,7 @@ impl Cluster {
     pub(super) fn new(
         kind: &'static Kind,
         deployment: Box<dyn Deployment>,
-        driver: &'static dyn Driver,
+        driver: SharedDriver,
         addrs: Vec<NodeAddrs>,
         directory: &Path,
     ) -> Self {
@@ -101,7 +103,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`Failure::Host`](crate::failure::Failure::Host) if a disk cannot be synced.
-    pub(crate) fn settle(&self, system: &dyn System, start_time: Duration) -> Result<()> {
+    pub(crate) fn settle(&self, system: &TestedSystem, start_time: Duration) -> Result<()> {
         let disks = self.disks.lock().unwrap_or_else(PoisonError::into_inner);
         for at in self.addrs.iter().take(disks.len().min(self.plans.len())) {
             container::layer::watch(at.id, start_time)
@@ -213,8 +215,8 @@ impl Cluster {
     }
 
     /// The driver, with the settings of the system's file.
-    pub(crate) fn driver(&self) -> &'static dyn Driver {
-        self.driver
+    pub(crate) fn driver(&self) -> &SharedDriver {
+        &self.driver
     }
 
     /// The commands to run when all nodes are ready, if supervisors start them.

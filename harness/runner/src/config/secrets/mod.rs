@@ -66,13 +66,13 @@ pub struct Secrets(Vec<Secret>);
 impl Secrets {
     /// Finds the secrets of a test, and masks them in all further output of this process.
     pub(super) fn of(test: &Test) -> Self {
-        let mut options = Vec::from_iter(test.options.clone());
+        let mut options = Vec::from_iter(test.settings.clone());
         let upgrade = test.upgrade_to.as_ref().and_then(|target| target.split_once('='));
         options.extend(upgrade.map(|(name, value)| (name.to_owned(), value.to_owned())));
         let mut secrets = match test.spec() {
-            Some(spec) if spec.path().is_some() => Self::of_system(spec, &options),
-            Some(_) => Self::of_host(),
-            None => Self::default(),
+            spec if spec.path().is_some() => Self::of_system(spec, &options),
+            spec if spec.has_file() => Self::of_host(),
+            _ => Self::default(),
         };
         for (option, value) in &options {
             secrets.scan(option, value, false);
@@ -195,26 +195,31 @@ impl Test {
 
     /// Finds the secrets of a stored test. One of an earlier release contains their values.
     pub fn find_secrets(&mut self) {
-        self.resolved.secrets = Secrets::of(self);
+        self.draft().resolved.secrets = Secrets::of(self);
     }
 
     /// The test as it is stored.
     #[must_use]
     pub fn masked(&self) -> Self {
         let (mut test, secrets) = (self.clone(), self.secrets());
-        if let Some(spec) = self.spec().filter(|spec| spec.path().is_some()) {
+        if let Some(spec) = Some(self.spec()).filter(|spec| spec.path().is_some()) {
             let mut masked = map_strings(spec, &mut |key, text| secrets.masked(key, text, false));
             if masked != *spec || is_compose_file(&spec.file) {
                 masked.secrets_from.get_or_insert_with(|| spec.file.clone());
             }
-            test.spec = Some(Box::new(masked));
+            test.draft().spec = masked;
         }
-        for value in test.options.values_mut() {
+        for value in test.draft().settings.values_mut() {
             *value = secrets.masked_option(value);
         }
-        test.upgrade_to = self.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it));
-        if (&test.options, &test.upgrade_to) != (&self.options, &self.upgrade_to) {
-            test.command = super::rerun::command(self, self.has_all_read_modes);
+        test.draft().upgrade_to = self.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it));
+        // The options of a plan from an earlier release may have the values of secrets.
+        let options = &mut test.draft().options;
+        for setting in options.option.iter_mut().chain(&mut options.upgrade_to) {
+            *setting = secrets.masked_upgrade(setting);
+        }
+        if test.options != self.options {
+            test.draft().command = test.options.command();
         }
         test
     }
@@ -224,7 +229,7 @@ impl Test {
     /// # Errors
     /// [`Failure::Usage`](crate::failure::Failure::Usage), which names all that are missing.
     pub fn secret_values(&self, files: &str) -> Result<BTreeMap<String, String>> {
-        references::resolve(&(self.to_json() + files), self.spec())
+        references::resolve(&(self.to_json() + files), Some(self.spec()))
     }
 
     /// A stored test with the values of its references, for commands that do not start a new run.
@@ -242,15 +247,16 @@ impl Test {
     pub(crate) fn with_secrets(mut self, secrets: Secrets) -> Self {
         self.substitute(&secrets.values());
         secrets.register();
-        self.resolved.secrets = secrets;
+        self.draft().resolved.secrets = secrets;
         self
     }
 
     fn substitute(&mut self, values: &Values) {
-        if let Some(spec) = &mut self.spec {
-            **spec = map_strings(spec, &mut |_, text| substituted(text, values));
+        let parts = self.draft();
+        if parts.spec.has_file() {
+            parts.spec = map_strings(&parts.spec, &mut |_, text| substituted(text, values));
         }
-        for text in self.options.values_mut().chain(&mut self.upgrade_to) {
+        for text in parts.settings.values_mut().chain(&mut parts.upgrade_to) {
             *text = substituted(text, values);
         }
     }

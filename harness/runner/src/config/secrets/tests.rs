@@ -6,6 +6,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::config::configure;
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 
 const START: &str = "name = 'mine'\nread-mode = [{ name = 'any' }]\n";
 
@@ -21,12 +22,14 @@ fn configured(files: &[(&str, &str)], options: &str) -> (TempDir, Test) {
         "splitbrain run --system {} {options}",
         dir.path().join(files[0].0).display()
     );
-    let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
+    let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
     (dir, test)
 }
 
 fn stored(test: &Test) -> Test {
-    serde_json::from_str(&test.to_json()).unwrap()
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, test.to_json()).unwrap();
+    Test::read(file.path(), test.registry()).unwrap()
 }
 
 #[test]
@@ -44,7 +47,7 @@ fn a_stored_test_gets_its_secrets_from_the_original_file_or_names_them() {
         ["[secret]"; 4].join(" ")
     );
     let again = stored(&test).unmasked().unwrap();
-    assert_eq!(again.spec().unwrap().processes, test.spec().unwrap().processes);
+    assert_eq!(again.spec().processes, test.spec().processes);
     assert_eq!(again.to_json(), json);
     dir.close().unwrap();
     let error = stored(&test).unmasked().unwrap_err().to_string();
@@ -60,7 +63,7 @@ fn a_word_or_a_name_is_masked_only_where_it_is_defined() {
     let system = "name = 'my-shop'\nread-mode = [{ name = 'any' }]\noptions.password = 'root'\n[[process]]\n\
         command = ['postgres']\nenv = { PGPASSWORD = 'postgres', PGUSER = 'postgres', APP_TOKEN = 'my-shop' }";
     let (_dir, test) = configured(&[("system.toml", system)], "--option password=postgres");
-    let spec = stored(&test).spec.unwrap();
+    let spec = stored(&test).spec.clone();
     assert_eq!(
         (&*spec.name, &*spec.options["password"]),
         ("my-shop", "[secret:PASSWORD]")
@@ -85,7 +88,7 @@ fn a_numeric_password_is_masked() {
             .unmasked()
             .unwrap()
             .spec
-            .unwrap()
+            .clone()
             .to_toml()
             .contains("90817263")
     );
@@ -103,7 +106,7 @@ fn a_short_or_numeric_password_is_masked_where_it_is_defined() {
         assert_eq!(redact(secret) != secret, secret == "x7#Qp");
     }
     assert!(json.contains("\"yes\""));
-    assert_eq!(stored(&test).unmasked().unwrap().options, test.options);
+    assert_eq!(stored(&test).unmasked().unwrap().settings, test.settings);
 }
 
 #[test]
@@ -121,9 +124,9 @@ fn each_value_of_a_secret_option_has_its_own_reference() {
         assert!(!format!("{} {:?}", test.to_json(), test.configuration()).contains("lychee"));
         let line = test.command.replace('\'', "");
         assert_eq!(
-            configure(TestOptions::from_command(&line).unwrap())
+            configure(TestOptions::from_command(&line).unwrap(), &Registry::default())
                 .unwrap()
-                .options["hub_token"],
+                .settings["hub_token"],
             value
         );
         assert!(references::environment().contains(&(format!("SPLITBRAIN_SECRET_{name}"), value.to_owned())));
@@ -186,10 +189,7 @@ x-splitbrain: { read-mode: [{ name: any }] }";
         redact("quince{1} quince-2 quince-3 quince-5"),
         ["[secret]"; 4].join(" ")
     );
-    let (again, original) = (
-        stored(&test).unmasked().unwrap().spec.unwrap(),
-        test.spec.unwrap(),
-    );
+    let (again, original) = (stored(&test).unmasked().unwrap().spec.clone(), test.spec.clone());
     assert_eq!(
         (again.processes, again.files),
         (original.processes, original.files)

@@ -85,7 +85,7 @@ impl<'a> Strikes<'a> {
             .map(|(_, fault)| (*fault).clone())
             .collect();
         let (nodes, voters) = (self.test.all_nodes().len(), self.test.layout().voters);
-        let cuts = Cuts::of_faults(nodes, voters, &self.test.schedule, &faults);
+        let cuts = Cuts::of_faults(nodes, voters, &self.test.faults.schedule, &faults);
         let (Some(cut), Ok(node)) = (cuts.partitions.first(), node.parse::<Node>()) else {
             return false;
         };

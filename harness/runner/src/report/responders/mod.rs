@@ -19,6 +19,7 @@ use splitbrain_checker::history::{Action, History, Op, Outcome, Value};
 use splitbrain_reports::results::{Answered, Counterexample, FaultInForce, FaultRecord, NemesisEvent};
 
 use super::redraw::read_results;
+use crate::config::registry::Registry;
 use crate::config::test_file::Test;
 use crate::history::read_nemesis;
 use crate::store::RunDirectory;
@@ -171,7 +172,12 @@ impl<'a> Scene<'a> {
 
 /// The same for the history of a stored run: `path` is its folder, or the history in it. Nothing is known of others, nor of runs
 /// that do not have any more what they recorded.
-pub fn in_folder(path: &Path, history: &History, found: &Counterexample) -> Vec<Answered> {
+pub fn in_folder(
+    path: &Path,
+    history: &History,
+    found: &Counterexample,
+    registry: &Registry,
+) -> Vec<Answered> {
     let folder = RunDirectory::open(path);
     let Some(folder) = folder
         .ok()
@@ -179,7 +185,7 @@ pub fn in_folder(path: &Path, history: &History, found: &Counterexample) -> Vec<
     else {
         return Vec::new();
     };
-    let stored = Test::read(&folder.test_json()).and_then(|test| Ok((test, read_results(&folder)?)));
+    let stored = crate::read_plan(&folder, registry).and_then(|test| Ok((test, read_results(&folder)?)));
     let (Ok((test, results)), Ok(nemesis)) = (stored, read_nemesis(&folder.nemesis())) else {
         return Vec::new();
     };

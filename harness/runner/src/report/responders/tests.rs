@@ -8,7 +8,9 @@ use splitbrain_reports::results::CounterexampleOp;
 
 use super::*;
 use crate::config::options::TestOptions;
+use crate::config::registry::Registry;
 use splitbrain_nemesis::schedule::FaultKind;
+use std::collections::BTreeSet;
 
 const MS: u64 = 1_000_000;
 
@@ -77,7 +79,7 @@ fn seen(node: &str, role: &str, term: u64, when_ms: Range<u64>) -> [NemesisEvent
 /// What is told of a history of three nodes whose last op is the culprit.
 fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent; 2]]) -> Vec<Answered> {
     let options = TestOptions::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
-    let mut test = crate::config::configure(options).unwrap();
+    let mut test = crate::config::configure(options, &Registry::default()).unwrap();
     let numbered = || (0..).zip(faults);
     let scheduled = numbered().map(|(id, (variant, _))| ScheduledFault {
         id,
@@ -90,8 +92,11 @@ fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent
         alone: false,
         nodes: Vec::new(),
         seed: 0,
+        inject_after: BTreeSet::new(),
+        heal_after: BTreeSet::new(),
+        is_optional: false,
     });
-    test.schedule = Schedule {
+    test.edit().faults.schedule = Schedule {
         events: scheduled.collect(),
         ..Schedule::default()
     };

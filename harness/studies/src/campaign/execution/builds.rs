@@ -13,6 +13,7 @@ use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
+use splitbrain_runner::config::registry::Registry;
 
 /// A version command that prints the time changes its output within this period.
 const CLOCK_TICK: Duration = Duration::from_millis(1100);
@@ -118,7 +119,7 @@ pub(crate) struct Builds {
 
 impl Builds {
     /// Identifies the programs that a plan would run now.
-    pub(crate) fn identify(plan: &Plan, label: Option<&str>) -> Self {
+    pub(crate) fn identify(plan: &Plan, label: Option<&str>, registry: &Registry) -> Self {
         let mut builds = Self {
             label: label.map(str::to_owned),
             ..Self::default()
@@ -127,8 +128,8 @@ impl Builds {
         for unit in &plan.units {
             if let Entry::Vacant(entry) = builds.targets.entry(Target::of(unit).key()) {
                 // On a busy host, the version command can time out.
-                let first = Some(current(unit, label)).filter(|it| it.version.is_some());
-                let build = first.unwrap_or_else(|| current(unit, label));
+                let first = Some(current(unit, label, registry)).filter(|it| it.version.is_some());
+                let build = first.unwrap_or_else(|| current(unit, label, registry));
                 let (_, build) = entry.insert((unit.system.clone(), build));
                 versioned.extend(build.version.is_some().then_some(unit));
             }
@@ -137,7 +138,7 @@ impl Builds {
             std::thread::sleep(CLOCK_TICK);
         }
         for unit in versioned {
-            let (key, now) = (Target::of(unit).key(), current(unit, label));
+            let (key, now) = (Target::of(unit).key(), current(unit, label, registry));
             if let Some((_, build)) = builds
                 .targets
                 .get_mut(&key)
@@ -152,12 +153,17 @@ impl Builds {
 
     /// The builds of a nightly run, which are recorded now unless it has begun before. Without a `label`, the recorded
     /// one stays.
-    pub(crate) fn record(directory: &CampaignDirectory, plan: &Plan, label: Option<&str>) -> Result<Self> {
+    pub(crate) fn record(
+        directory: &CampaignDirectory,
+        plan: &Plan,
+        label: Option<&str>,
+        registry: &Registry,
+    ) -> Result<Self> {
         let Some(recorded) = Self::recorded(directory)? else {
-            let builds = Self::identify(plan, label);
+            let builds = Self::identify(plan, label, registry);
             return Event::Builds(builds.clone()).store(directory).map(|()| builds);
         };
-        match recorded.change(plan, label.or(recorded.label.as_deref())) {
+        match recorded.change(plan, label.or(recorded.label.as_deref()), registry) {
             Some(change) => Err(mixed(&change)),
             None => Ok(recorded),
         }
@@ -169,22 +175,22 @@ impl Builds {
     }
 
     /// How the programs of the plan differ from these builds now, if they do.
-    pub(crate) fn change(&self, plan: &Plan, label: Option<&str>) -> Option<String> {
+    pub(crate) fn change(&self, plan: &Plan, label: Option<&str>, registry: &Registry) -> Option<String> {
         self.targets
             .keys()
-            .find_map(|key| self.change_of(key, plan, label))
+            .find_map(|key| self.change_of(key, plan, label, registry))
     }
 
     /// Fails if the programs of a target have changed.
-    pub(crate) fn verify(&self, target: &Target, plan: &Plan) -> Result<()> {
-        self.change_of(&target.key(), plan, self.label.as_deref())
+    pub(crate) fn verify(&self, target: &Target, plan: &Plan, registry: &Registry) -> Result<()> {
+        self.change_of(&target.key(), plan, self.label.as_deref(), registry)
             .map_or(Ok(()), |change| Err(mixed(&change)))
     }
 
-    fn change_of(&self, key: &str, plan: &Plan, label: Option<&str>) -> Option<String> {
+    fn change_of(&self, key: &str, plan: &Plan, label: Option<&str>, registry: &Registry) -> Option<String> {
         let (system, before) = self.targets.get(key)?;
         let unit = plan.units.iter().find(|unit| Target::of(unit).key() == key)?;
-        let mut now = current(unit, label);
+        let mut now = current(unit, label, registry);
         // On a busy host, the version command can time out.
         if self.timed.contains(key) || now.version.is_none() || before.version.is_none() {
             now.version.clone_from(&before.version);
@@ -246,7 +252,7 @@ impl Builds {
 }
 
 /// The build that a unit would test now. If it cannot be identified, the unit's run reports why.
-fn current(unit: &Unit, label: Option<&str>) -> Build {
+fn current(unit: &Unit, label: Option<&str>, registry: &Registry) -> Build {
     let target = Target::of(unit);
     let arguments = if unit.is_search {
         target.arguments()
@@ -254,7 +260,7 @@ fn current(unit: &Unit, label: Option<&str>) -> Build {
         &unit.arguments
     };
     let mut build = TestOptions::from_arguments(arguments)
-        .and_then(identify)
+        .and_then(|options| identify(options, registry))
         .unwrap_or_default();
     build.label = label.map(str::to_owned);
     build

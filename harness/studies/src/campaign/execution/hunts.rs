@@ -26,6 +26,7 @@ use crate::hunt::untested::UNTESTED_FAULTS;
 use crate::store::RunDirectory;
 use crate::units::Span;
 use crate::{hunt, output};
+use splitbrain_runner::config::registry::Registry;
 
 /// After a new bug, a hunt leaves half of its time for the investigation, but not more than this.
 const INVESTIGATION_MAX: Duration = Duration::from_secs(30 * 60);
@@ -80,9 +81,14 @@ impl Tracker<'_> {
     }
 
     /// Records a further part of a hunt, whose unit already has its record.
-    fn add_continuation(&mut self, unit: &Unit, child: &Finished) -> Result<Option<RunResults>> {
+    fn add_continuation(
+        &mut self,
+        unit: &Unit,
+        child: &Finished,
+        registry: &Registry,
+    ) -> Result<Option<RunResults>> {
         let results = results(unit, &child.output);
-        if let Err(failure) = self.builds.verify(&Target::of(unit), self.plan) {
+        if let Err(failure) = self.builds.verify(&Target::of(unit), self.plan, registry) {
             let store = self.directory.store(unit);
             results
                 .iter()
@@ -108,20 +114,21 @@ impl Tracker<'_> {
             self.add_limits(&unit.system, limits_of_continuation(&results.assessment))?;
         }
         self.add_clean_runs_of_hunt(unit, &child.output)?;
-        self.add_unfinished_hunt(unit, results.as_ref()).map(|()| results)
+        self.add_unfinished_hunt(unit, results.as_ref(), registry)
+            .map(|()| results)
     }
 
     /// Continues a hunt that ended early for an investigation, until the budget is spent.
-    pub(super) fn continue_hunt(&mut self, unit: &Unit) -> Result<Interruption> {
+    pub(super) fn continue_hunt(&mut self, unit: &Unit, registry: &Registry) -> Result<Interruption> {
         while let Some(time) = self.budget.left().filter(|it| *it >= HUNT_MIN) {
             self.directory.check_room()?;
             let (seed, mut executor) = (draw_seed(), Batches::new(None)?);
             let child = executor.run(self.hunt_command(unit, seed, time)?)?;
-            let results = self.add_continuation(unit, &child)?;
+            let results = self.add_continuation(unit, &child, registry)?;
             let mut interruption = executor.interrupted();
             drop(executor);
             if interruption.is_none() {
-                interruption = self.follow_up()?;
+                interruption = self.follow_up(registry)?;
             }
             // A hunt that ends early without a finding has failed, and would do so again.
             if interruption.is_some() || results.is_none_or(|it| it.assessment.confirmed().next().is_none()) {

@@ -18,6 +18,7 @@ use crate::failure::Result;
 use crate::output;
 use crate::shrink::first_trials;
 use crate::shrink::record::{End, Shrunk};
+use splitbrain_runner::config::registry::Registry;
 
 /// Shrinking may take as long as this many runs, or as the second number if the campaign has no budget.
 const SHRINK_RUNS: [u32; 2] = [40, 12];
@@ -75,8 +76,8 @@ impl Candidate {
 
 impl Tracker<'_> {
     /// Investigates the bugs of this nightly run that need it, for at most this `time`.
-    pub(super) fn investigate(&mut self, time: Duration) -> Result<Interruption> {
-        let (mut pool, mut tried) = (Pool::new(self.plan, &self.budget)?, BTreeSet::new());
+    pub(super) fn investigate(&mut self, time: Duration, registry: &Registry) -> Result<Interruption> {
+        let (mut pool, mut tried) = (Pool::new(self.plan, &self.budget, registry)?, BTreeSet::new());
         while pool.interrupted().is_none() {
             let ledger = self.ledger()?;
             let pending = ledger.bugs.iter().filter(|bug| bug.needs_investigation());
@@ -106,17 +107,18 @@ impl Tracker<'_> {
                         original,
                         deadline,
                     },
+                    registry,
                 )?;
             }
         }
         Ok(pool.interrupted())
     }
 
-    fn examine(&mut self, pool: &mut Pool<usize>, case: &Case<'_>) -> Result<()> {
+    fn examine(&mut self, pool: &mut Pool<usize>, case: &Case<'_>, registry: &Registry) -> Result<()> {
         let mut candidates = Vec::new();
         if case.bug.needs_reproducer() {
-            candidates = self.candidates(case);
-            self.measure(pool, case, &mut candidates)?;
+            candidates = self.candidates(case, registry);
+            self.measure(pool, case, &mut candidates, registry)?;
         }
         let mut result = Investigated {
             run: case.run.to_owned(),
@@ -142,7 +144,7 @@ impl Tracker<'_> {
             && budget >= run_time * SHRINK_RUNS_MIN
             && pool.interrupted().is_none();
         if shrinks {
-            self.shrink(pool, case, budget, &mut result)?;
+            self.shrink(pool, case, budget, &mut result, registry)?;
         }
         // Without a measurement, the next run that shows the bug is investigated instead.
         if shrinks && pool.interrupted().is_none()
@@ -155,21 +157,27 @@ impl Tracker<'_> {
     }
 
     /// The tests to measure, the smallest first: one without faults, the first trials of `shrink`, and the original.
-    fn candidates(&self, case: &Case<'_>) -> Vec<Candidate> {
+    fn candidates(&self, case: &Case<'_>, registry: &Registry) -> Vec<Candidate> {
         let mut tests = vec![case.original.without_faults()];
         tests.retain(|it| !it.has_test_of(case.original));
         if !case.occurrence.preceding.is_empty() {
             // A run that cannot be shrunk can still be repeated.
-            let smaller = first_trials(&self.directory.path().join(case.run)).unwrap_or_default();
+            let smaller = first_trials(&self.directory.path().join(case.run), registry).unwrap_or_default();
             let smaller = smaller.into_iter().take(SMALLER_TESTS_MAX);
-            tests.extend(smaller.map(|it| Reproducer::of_test(it, &case.original.target)));
+            tests.extend(smaller.map(|it| Reproducer::of_trial(&it, &case.original.target)));
         }
         tests.push(case.original.clone());
         tests.into_iter().map(Candidate::new).collect()
     }
 
     /// Repeats the most promising test, until the failure rate of one is known or the time is over.
-    fn measure(&mut self, pool: &mut Pool<usize>, case: &Case<'_>, all: &mut [Candidate]) -> Result<()> {
+    fn measure(
+        &mut self,
+        pool: &mut Pool<usize>,
+        case: &Case<'_>,
+        all: &mut [Candidate],
+        registry: &Registry,
+    ) -> Result<()> {
         loop {
             let considered = if needs_no_fault(all, case.original) {
                 1
@@ -196,14 +204,20 @@ impl Tracker<'_> {
                 _ => {}
             }
             if let Some((at, child)) = pool.next() {
-                self.add_repetition(case, &mut all[at], &child?)?;
+                self.add_repetition(case, &mut all[at], &child?, registry)?;
             }
         }
     }
 
-    fn add_repetition(&mut self, case: &Case<'_>, candidate: &mut Candidate, child: &Finished) -> Result<()> {
+    fn add_repetition(
+        &mut self,
+        case: &Case<'_>,
+        candidate: &mut Candidate,
+        child: &Finished,
+        registry: &Registry,
+    ) -> Result<()> {
         let (bug, target) = (case.bug, &case.original.target);
-        self.verify_build(target, child)?;
+        self.verify_build(target, child, registry)?;
         let Some(run) = child.stored() else {
             if child.was_interrupted {
                 return Ok(());
@@ -215,9 +229,13 @@ impl Tracker<'_> {
             return self.add_warning("no-results", summary, &self.store_of(&bug.id));
         };
         let (build, found) = (self.builds.of(target), Occurrence::all(&run.results));
-        self.add_extra_run(bug, target, (&run.results, &run.directory), |it| {
-            bug.has_symptom(it, &build)
-        })?;
+        self.add_extra_run(
+            bug,
+            target,
+            (&run.results, &run.directory),
+            |it| bug.has_symptom(it, &build),
+            registry,
+        )?;
         let mut excused = run.results.clone();
         let gaps = [case.original, &candidate.test].map(|it| it.excuse_gaps(&mut excused));
         let faults = if run.results.faults.is_empty() {
@@ -266,6 +284,7 @@ impl Tracker<'_> {
         case: &Case<'_>,
         budget: Duration,
         result: &mut Investigated,
+        registry: &Registry,
     ) -> Result<()> {
         output::note(&format!(
             "shrinking bug {}: {}",
@@ -292,11 +311,11 @@ impl Tracker<'_> {
                 break child?;
             }
         };
-        let is_same_build = self.verify_build(target, &child);
+        let is_same_build = self.verify_build(target, &child, registry);
         // `shrink` keeps the runs that failed in another way, also if it has no result.
         for run in runs_below(&store).iter().filter(|run| !before.contains(run)) {
             match (results_in(run), &is_same_build) {
-                (Some(results), Ok(())) => self.add_trial(case, &results, run)?,
+                (Some(results), Ok(())) => self.add_trial(case, &results, run, registry)?,
                 (Some(results), Err(_)) => self.add_doubtful(super::tracker::BUILD_CHANGED, &results, run)?,
                 (None, _) => {}
             }
@@ -312,7 +331,7 @@ impl Tracker<'_> {
         let (Some(same), Some(run)) = (same, self.relative(&shrunk.run)) else {
             return Ok(());
         };
-        let mut test = Reproducer::of_run(&shrunk.run, target)?;
+        let mut test = Reproducer::of_run(&shrunk.run, target, registry)?;
         test.add_failure(&results);
         (test.rate.failed, test.rate.runs) = (shrunk.again.failed, shrunk.again.of);
         if result.reproducers.iter().all(|it| !it.has_test_of(&test)) {
@@ -335,7 +354,13 @@ impl Tracker<'_> {
     }
 
     /// Records what a trial of `shrink` showed besides the bug.
-    fn add_trial(&mut self, case: &Case<'_>, results: &RunResults, run: &Path) -> Result<()> {
+    fn add_trial(
+        &mut self,
+        case: &Case<'_>,
+        results: &RunResults,
+        run: &Path,
+        registry: &Registry,
+    ) -> Result<()> {
         let may_be_stale = case.occurrence.symptom.may_seem_lost_in(results)
             && Symptom::all(results).contains(&Symptom::Updates);
         if may_be_stale {
@@ -349,7 +374,7 @@ impl Tracker<'_> {
         let is_expected = |it: &Occurrence| {
             case.bug.has_symptom(it, &build) || may_be_stale && it.symptom == Symptom::Updates
         };
-        self.add_extra_run(case.bug, target, (results, run), is_expected)
+        self.add_extra_run(case.bug, target, (results, run), is_expected, registry)
     }
 }
 

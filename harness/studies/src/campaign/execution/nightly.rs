@@ -26,6 +26,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::rerun::quoted;
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 /// An interrupted run is resumed if it was planned this recently, even after midnight. The next daily start plans a new one.
 const RESUMABLE_FOR: Duration = Duration::from_secs(20 * 3600);
@@ -89,10 +90,11 @@ impl Nightly {
         file: &CampaignFile,
         build: Option<&str>,
         is_extra: bool,
+        registry: &Registry,
     ) -> Result<(CampaignDirectory, Plan)> {
         let date = self.started.date();
         // An error in the file must not stay hidden until the next run is planned.
-        let fingerprint = setup::fingerprint(file)?;
+        let fingerprint = setup::fingerprint(file, registry)?;
         if let Some(latest) = &self.latest()? {
             let plan = Plan::read(&latest.plan_file())?;
             if plan.header.campaign != file.name {
@@ -110,7 +112,7 @@ impl Nightly {
                     Some(known) if known != fingerprint => {
                         Some("the budget, the campaign file or a system file has changed".to_owned())
                     }
-                    _ => Builds::recorded(latest)?.and_then(|builds| builds.change(&plan, build)),
+                    _ => Builds::recorded(latest)?.and_then(|builds| builds.change(&plan, build, registry)),
                 };
                 match change {
                     Some(change) => output::note(&format!("{change}, so another run begins")),
@@ -130,8 +132,14 @@ impl Nightly {
             }
         }
         let label = self.free_label(&file.name, &date)?;
-        let plan = Plan::make(file, &label, Some(draw_seed()))?;
-        let directory = setup::create_night(&self.path.join(&label), file, &plan, Some(&self.database()))?;
+        let plan = Plan::make(file, &label, Some(draw_seed()), registry)?;
+        let directory = setup::create_night(
+            &self.path.join(&label),
+            file,
+            &plan,
+            Some(&self.database()),
+            registry,
+        )?;
         Ok((directory, plan))
     }
 
@@ -262,7 +270,7 @@ mod tests {
     /// A directory with a run of an earlier date that was planned so many hours ago.
     fn with_earlier_run(hours: u64) -> (tempfile::TempDir, Nightly, CampaignDirectory) {
         let directory = tempfile::tempdir().unwrap();
-        let plan = Plan::make(&file("x"), "2020-01-31", None).unwrap();
+        let plan = Plan::make(&file("x"), "2020-01-31", None, &Registry::default()).unwrap();
         let run = CampaignDirectory::plan(&directory.path().join("2020-01-31"), &plan).unwrap();
         let planned = SystemTime::now() - Duration::from_secs(hours * 3600);
         File::open(run.plan_file())
@@ -275,7 +283,7 @@ mod tests {
 
     fn label(nightly: &Nightly, is_extra: bool) -> String {
         nightly
-            .for_build(&file("x"), None, is_extra)
+            .for_build(&file("x"), None, is_extra, &Registry::default())
             .unwrap()
             .1
             .header
@@ -313,7 +321,12 @@ mod tests {
     #[test]
     fn a_date_has_one_plan_unless_another_is_requested() {
         let (_directory, nightly, _) = with_earlier_run(24);
-        let tonight = |is_extra| nightly.for_build(&file("x"), None, is_extra).unwrap().1;
+        let tonight = |is_extra| {
+            nightly
+                .for_build(&file("x"), None, is_extra, &Registry::default())
+                .unwrap()
+                .1
+        };
         let first = tonight(false);
         assert_eq!(tonight(false), first);
         let second = tonight(true);
@@ -325,10 +338,12 @@ mod tests {
     fn removed_and_misdated_runs_do_not_block_later_ones() {
         let (directory, nightly, _) = with_earlier_run(24);
         for name in ["2999-01-01", "rc1"] {
-            let plan = Plan::make(&file("x"), "2999-01-01", None).unwrap();
+            let plan = Plan::make(&file("x"), "2999-01-01", None, &Registry::default()).unwrap();
             CampaignDirectory::plan(&directory.path().join(name), &plan).unwrap();
         }
-        let (run, plan) = nightly.for_build(&file("x"), None, false).unwrap();
+        let (run, plan) = nightly
+            .for_build(&file("x"), None, false, &Registry::default())
+            .unwrap();
         assert_eq!(plan.header.night, nightly.started.date());
         nightly.merge(&run).unwrap();
         fs::remove_dir_all(run.path()).unwrap();
@@ -339,7 +354,7 @@ mod tests {
     fn the_directory_of_another_campaign_is_rejected() {
         let (_directory, nightly, _) = with_earlier_run(24);
         let failure = nightly
-            .for_build(&file("y"), None, false)
+            .for_build(&file("y"), None, false, &Registry::default())
             .unwrap_err()
             .to_string();
         assert!(failure.contains("holds the campaign x, not y"), "{failure}");

@@ -9,6 +9,7 @@ use crate::executor::capacity::Admission;
 use crate::executor::{Executor, Finished, Priority};
 use crate::exit::Exit;
 use crate::failure::Result;
+use splitbrain_runner::config::registry::Registry;
 
 /// How often the pool checks whether another run can start.
 const POLL: Duration = Duration::from_millis(100);
@@ -58,7 +59,7 @@ pub(super) struct Pool<T> {
 }
 
 impl<T: Send + 'static> Pool<T> {
-    pub(super) fn new(plan: &Plan, budget: &Budget) -> Result<Self> {
+    pub(super) fn new(plan: &Plan, budget: &Budget, registry: &Registry) -> Result<Self> {
         // Runs on an existing cluster would disturb each other.
         let mut files = Vec::from_iter(
             plan.units
@@ -69,8 +70,8 @@ impl<T: Send + 'static> Pool<T> {
         files.dedup();
         let systems = files
             .iter()
-            .filter_map(|it| catalog::system(&it.to_string_lossy()).ok());
-        let is_shared = systems.filter_map(|it| it.spec()).any(|it| it.is_external());
+            .filter_map(|it| registry.system(&it.to_string_lossy()).ok());
+        let is_shared = systems.into_iter().any(|it| it.spec().is_external());
         Ok(Self {
             executor: Executor::new(budget.left())?,
             admission: Admission::new(is_shared.then_some(1), false),

@@ -14,6 +14,7 @@ use crate::config::draw_seed;
 use crate::executor::Finished;
 use crate::failure::Result;
 use crate::output;
+use splitbrain_runner::config::registry::Registry;
 
 /// The most replays of one bug on one target in one nightly run. Clean replays add up over nightly runs.
 const REPLAYS_MAX: usize = 30;
@@ -36,7 +37,7 @@ struct Running {
 
 impl Tracker<'_> {
     /// Replays the bugs of this shard in turns, for about this `time`.
-    pub(super) fn replay(&mut self, time: Duration) -> Result<Interruption> {
+    pub(super) fn replay(&mut self, time: Duration, registry: &Registry) -> Result<Interruption> {
         let (mut ids, mut claims) = (Vec::new(), Vec::new());
         for bug in self.bugs_of_shard() {
             if let Some(claim) = self.directory.claim(self.lock_place(&bug.id))? {
@@ -47,7 +48,7 @@ impl Tracker<'_> {
         if ids.is_empty() {
             return Ok(None);
         }
-        let (mut pool, mut ledger) = (Pool::new(self.plan, &self.budget)?, self.ledger()?);
+        let (mut pool, mut ledger) = (Pool::new(self.plan, &self.budget, registry)?, self.ledger()?);
         let mut running: Vec<Running> = Vec::new();
         loop {
             let left = time.saturating_sub(pool.elapsed());
@@ -69,7 +70,7 @@ impl Tracker<'_> {
                 _ => {}
             }
             if let Some((ended, child)) = pool.next() {
-                self.add_replay(&ledger, &ended, &child?, running.len())?;
+                self.add_replay(&ledger, &ended, &child?, running.len(), registry)?;
                 running.remove(running.iter().position(|it| *it == ended).unwrap_or_default());
                 ledger = self.ledger()?;
             }
@@ -114,17 +115,18 @@ impl Tracker<'_> {
         replay: &Running,
         child: &Finished,
         parallel: usize,
+        registry: &Registry,
     ) -> Result<()> {
         let (Some(at), target) = (ledger.position(&replay.bug), ledger.target(replay.target)) else {
             return Ok(());
         };
         let bug = &ledger.bugs[at];
-        self.verify_build(target, child)?;
+        self.verify_build(target, child, registry)?;
         let stored = child.stored();
         let is_failed_start = stored.as_ref().is_some_and(|it| is_failed_start(&it.results));
         let (outcome, problem) = match stored {
             Some(mut run) => {
-                self.add_extra_run(bug, target, (&run.results, &run.directory), |_| false)?;
+                self.add_extra_run(bug, target, (&run.results, &run.directory), |_| false, registry)?;
                 let test = bug.reproducers.iter().find(|it| it.id() == replay.reproducer);
                 let gaps = test.map_or_else(Vec::new, |it| it.excuse_gaps(&mut run.results));
                 let outcome = outcome((ledger, at), &run.results, replay.target, &self.builds.of(target));

@@ -17,6 +17,7 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::store;
 use crate::store::compaction::Keep;
+use splitbrain_runner::config::registry::Registry;
 
 /// How a plan is executed.
 #[derive(Clone, Debug)]
@@ -52,43 +53,48 @@ impl Default for Execution {
 ///
 /// # Errors
 /// If the build has changed, a run cannot be started, or its result cannot be stored. Earlier results remain.
-pub fn execute(directory: &CampaignDirectory, plan: &Plan, options: &Execution) -> Result<Option<Exit>> {
+pub fn execute(
+    directory: &CampaignDirectory,
+    plan: &Plan,
+    options: &Execution,
+    registry: &Registry,
+) -> Result<Option<Exit>> {
     let total = options.budget.or(plan.header.budget.map(|budget| budget.0));
     let is_open_ended = plan.units.iter().any(|it| it.is_open_ended());
     total.filter(|_| is_open_ended).map(check_budget).transpose()?;
     directory.check_room()?;
     store::check_writable(&directory.runs())?;
-    let mut tracker = Tracker::new(directory, plan, options)?;
+    let mut tracker = Tracker::new(directory, plan, options, registry)?;
     tracker.budget = Budget::new(total, spent(&tracker, options)?);
 
     // Planned tests have a fixed length, and need more of the budget than a hunt.
     let share = if is_open_ended { 0.5 } else { 0.25 };
-    let mut interruption = tracker.replay(tracker.budget.until(share))?;
+    let mut interruption = tracker.replay(tracker.budget.until(share), registry)?;
     if interruption.is_none() && is_open_ended {
-        interruption = tracker.investigate(tracker.budget.until(share))?;
+        interruption = tracker.investigate(tracker.budget.until(share), registry)?;
     }
     if interruption.is_some() {
         return Ok(interruption);
     }
-    let ended = units::execute(&mut tracker, options)?;
+    let ended = units::execute(&mut tracker, options, registry)?;
     if ended.interruption.is_some() {
         return Ok(ended.interruption);
     }
-    match (tracker.follow_up()?, ended.shortened_hunt) {
-        (None, Some(unit)) => tracker.continue_hunt(unit),
+    match (tracker.follow_up(registry)?, ended.shortened_hunt) {
+        (None, Some(unit)) => tracker.continue_hunt(unit, registry),
         (interruption, _) => Ok(interruption),
     }
 }
 
 impl Tracker<'_> {
     /// Spends the rest of the budget on the findings. Replays come first, because they decide which bugs are new.
-    pub(super) fn follow_up(&mut self) -> Result<Interruption> {
-        let mut interruption = self.replay(self.budget.until(1.0) / 2)?;
+    pub(super) fn follow_up(&mut self, registry: &Registry) -> Result<Interruption> {
+        let mut interruption = self.replay(self.budget.until(1.0) / 2, registry)?;
         if interruption.is_none() {
-            interruption = self.investigate(self.budget.until(1.0))?;
+            interruption = self.investigate(self.budget.until(1.0), registry)?;
         }
         match interruption {
-            None => self.replay(self.budget.until(1.0)),
+            None => self.replay(self.budget.until(1.0), registry),
             some => Ok(some),
         }
     }

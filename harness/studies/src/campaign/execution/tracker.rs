@@ -24,6 +24,7 @@ use crate::executor::retention::{results_in, runs_below};
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::store::compaction::{self, Keep};
+use splitbrain_runner::config::registry::Registry;
 
 /// Why the findings of a run belong to no build.
 pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed";
@@ -44,12 +45,17 @@ pub(super) struct Tracker<'a> {
 
 impl<'a> Tracker<'a> {
     /// Its budget is unlimited until the caller has determined how much was spent.
-    pub(super) fn new(directory: &'a CampaignDirectory, plan: &'a Plan, options: &Execution) -> Result<Self> {
+    pub(super) fn new(
+        directory: &'a CampaignDirectory,
+        plan: &'a Plan,
+        options: &Execution,
+        registry: &Registry,
+    ) -> Result<Self> {
         // A nightly run that is resumed keeps the format of its IDs.
         if Builds::recorded(directory)?.is_none() {
             Event::IdentityBySymptom.store(directory)?;
         }
-        let builds = Builds::record(directory, plan, options.build.as_deref())?;
+        let builds = Builds::record(directory, plan, options.build.as_deref(), registry)?;
         let known = Setup::read(directory)?.ledger;
         if known.is_some() {
             Event::Tracking.store(directory)?;
@@ -90,7 +96,7 @@ impl<'a> Tracker<'a> {
     }
 
     /// Records the limits and the bugs of a unit that has ended with these results.
-    pub(super) fn add_unit(&mut self, unit: &Unit, results: &RunResults) -> Result<()> {
+    pub(super) fn add_unit(&mut self, unit: &Unit, results: &RunResults, registry: &Registry) -> Result<()> {
         if unit.mutant.is_some() {
             return Ok(());
         }
@@ -111,8 +117,13 @@ impl<'a> Tracker<'a> {
         let of_hunt = || unexplained_gap(results).filter(|_| unit.is_search);
         self.add_gap(unit, hidden_gap(results).or_else(of_hunt))?;
         match unit.is_search {
-            true => self.add_hunt(unit),
-            false => self.add_run(unit, results, &self.directory.store(unit).join("latest")),
+            true => self.add_hunt(unit, registry),
+            false => self.add_run(
+                unit,
+                results,
+                &self.directory.store(unit).join("latest"),
+                registry,
+            ),
         }
     }
 
@@ -145,7 +156,12 @@ impl<'a> Tracker<'a> {
     }
 
     /// Records the findings of a hunt that gets no record, with its results if it printed any.
-    pub(super) fn add_unfinished_hunt(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
+    pub(super) fn add_unfinished_hunt(
+        &mut self,
+        unit: &Unit,
+        results: Option<&RunResults>,
+        registry: &Registry,
+    ) -> Result<()> {
         let store = self.directory.store(unit);
         let findings = results.into_iter().flat_map(|it| &it.assessment.findings);
         for finding in findings.filter(|it| !it.confirmed) {
@@ -158,28 +174,28 @@ impl<'a> Tracker<'a> {
                 self.add_doubtful("in an interrupted run", &results, &run)?;
             }
         }
-        self.add_hunt(unit)
+        self.add_hunt(unit, registry)
     }
 
     /// A hunt keeps a run for each of its findings. A signal may have ended the nodes of its last runs.
-    fn add_hunt(&mut self, unit: &Unit) -> Result<()> {
+    fn add_hunt(&mut self, unit: &Unit, registry: &Registry) -> Result<()> {
         for run in runs_below(&self.directory.store(unit)) {
             if let Some(results) =
                 results_in(&run).filter(|it| !it.interrupted || it.verdict == RunVerdict::Violation)
             {
-                self.add_run(unit, &results, &run)?;
+                self.add_run(unit, &results, &run, registry)?;
             }
         }
         Ok(())
     }
 
-    fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path) -> Result<()> {
+    fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path, registry: &Registry) -> Result<()> {
         let (occurrences, target) = (Occurrence::all(results), Target::of(unit));
         if occurrences.is_empty() {
             return Ok(());
         }
         let mut reproducer = match unit.is_search {
-            true => Reproducer::of_run(run, &target)?,
+            true => Reproducer::of_run(run, &target, registry)?,
             false => Reproducer::of_unit(unit),
         };
         reproducer.add_failure(results);
@@ -203,6 +219,7 @@ impl<'a> Tracker<'a> {
         target: &Target,
         (results, run): (&RunResults, &Path),
         expected: impl Fn(&Occurrence) -> bool,
+        registry: &Registry,
     ) -> Result<()> {
         let assessment = &results.assessment;
         if results.interrupted && results.verdict == RunVerdict::HarnessError {
@@ -227,7 +244,7 @@ impl<'a> Tracker<'a> {
         if occurrences.is_empty() {
             return Ok(());
         }
-        let mut reproducer = Reproducer::of_run(run, target)?;
+        let mut reproducer = Reproducer::of_run(run, target, registry)?;
         reproducer.add_failure(results);
         self.store(Found {
             system: bug.system.clone(),
@@ -267,8 +284,8 @@ impl<'a> Tracker<'a> {
     }
 
     /// Fails if the build has changed while a child tested `target`. Its results then do not count.
-    pub(super) fn verify_build(&self, target: &Target, child: &Finished) -> Result<()> {
-        let result = self.builds.verify(target, self.plan);
+    pub(super) fn verify_build(&self, target: &Target, child: &Finished, registry: &Registry) -> Result<()> {
+        let result = self.builds.verify(target, self.plan, registry);
         if let Some(run) = child.stored().filter(|_| result.is_err()) {
             self.add_doubtful(BUILD_CHANGED, &run.results, &run.directory)?;
         }

@@ -25,6 +25,7 @@ use crate::failure::Result;
 use crate::output;
 use crate::store::compaction::{self, Keep};
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 /// After a new bug, planned tests leave this part of the budget for its investigation.
 const RESERVED_PART: u32 = 4;
@@ -36,9 +37,13 @@ pub(super) struct Ended<'a> {
     pub(super) shortened_hunt: Option<&'a Unit>,
 }
 
-pub(super) fn execute<'a>(tracker: &mut Tracker<'a>, options: &Execution) -> Result<Ended<'a>> {
+pub(super) fn execute<'a>(
+    tracker: &mut Tracker<'a>,
+    options: &Execution,
+    registry: &Registry,
+) -> Result<Ended<'a>> {
     let mut shard = Shard::new(tracker, options)?;
-    let result = shard.run();
+    let result = shard.run(registry);
     shard.progress.status.finish();
     result.map(|interruption| Ended {
         interruption,
@@ -117,7 +122,7 @@ impl<'a, 'b> Shard<'a, 'b> {
         self.estimate.of(unit) <= self.executor.left().saturating_sub(reserved / RESERVED_PART)
     }
 
-    fn run(&mut self) -> Result<Interruption> {
+    fn run(&mut self, registry: &Registry) -> Result<Interruption> {
         let (mut over_budget, mut of_others) = (Vec::new(), 0);
         let mut changed = Vec::new();
         if self.jobs > 1 && self.queue.len() > 1 && self.queue.iter().any(|at| self.plan.units[*at].is_search)
@@ -146,7 +151,7 @@ impl<'a, 'b> Shard<'a, 'b> {
                     changed.push(problem);
                     continue;
                 }
-                match self.begin(place) {
+                match self.begin(place, registry) {
                     Ok(true) => {}
                     Ok(false) => of_others += 1,
                     Err(failed) => failure = Some(failed),
@@ -157,7 +162,7 @@ impl<'a, 'b> Shard<'a, 'b> {
                 break;
             };
             self.since.remove(&ended.place);
-            if let Err(failed) = child.and_then(|child| self.keep(ended, &child)) {
+            if let Err(failed) = child.and_then(|child| self.keep(ended, &child, registry)) {
                 failure = failure.or(Some(failed));
             }
         }
@@ -181,7 +186,7 @@ impl<'a, 'b> Shard<'a, 'b> {
     }
 
     /// Starts a unit, unless it has finished. Returns false if another process is running it.
-    fn begin(&mut self, place: usize) -> Result<bool> {
+    fn begin(&mut self, place: usize, registry: &Registry) -> Result<bool> {
         let unit = &self.plan.units[place];
         let Some(claimed) = self.directory.claim(place)? else {
             return Ok(false);
@@ -191,7 +196,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             self.progress.skipped();
             return Ok(true);
         }
-        if self.adopt(unit)? {
+        if self.adopt(unit, registry)? {
             return Ok(true);
         }
         self.directory.check_room()?;
@@ -218,16 +223,16 @@ impl<'a, 'b> Shard<'a, 'b> {
     }
 
     /// Stores the result of a run that outlived its campaign's process. A repetition might miss its finding.
-    fn adopt(&mut self, unit: &Unit) -> Result<bool> {
+    fn adopt(&mut self, unit: &Unit, registry: &Registry) -> Result<bool> {
         let latest = self.directory.store(unit).join("latest");
         if keeps_going(unit) && latest.exists() {
             // That is only the latest finding, and does not show that the hunt used its budget.
-            return self.leave_unfinished(unit, None).map(|()| false);
+            return self.leave_unfinished(unit, None, registry).map(|()| false);
         }
         let Some(results) = results_in(&latest).filter(may_be_adopted) else {
             return Ok(false);
         };
-        self.tracker.add_unit(unit, &results)?;
+        self.tracker.add_unit(unit, &results, registry)?;
         let run = self.run_directory(unit);
         let started = run
             .as_deref()
@@ -244,15 +249,20 @@ impl<'a, 'b> Shard<'a, 'b> {
     }
 
     /// Keeps the findings of an interrupted hunt, but stores no record, so that it runs again.
-    fn leave_unfinished(&mut self, unit: &Unit, results: Option<&RunResults>) -> Result<()> {
-        self.tracker.add_unfinished_hunt(unit, results)?;
+    fn leave_unfinished(
+        &mut self,
+        unit: &Unit,
+        results: Option<&RunResults>,
+        registry: &Registry,
+    ) -> Result<()> {
+        self.tracker.add_unfinished_hunt(unit, results, registry)?;
         // The link is missing if the hunt found nothing.
         let _ = fs::remove_file(self.directory.store(unit).join("latest"));
         Ok(())
     }
 
     /// Stores the result of a child, unless it was interrupted without a violation.
-    fn keep(&mut self, ended: Running, child: &Finished) -> Result<()> {
+    fn keep(&mut self, ended: Running, child: &Finished, registry: &Registry) -> Result<()> {
         let plan = self.plan;
         let unit = &plan.units[ended.place];
         let jobs = if unit.is_open_ended() { 1 } else { self.jobs };
@@ -287,7 +297,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             let _ = fs::remove_file(self.directory.store(unit).join("latest"));
             return Ok(());
         }
-        if let Err(failure) = self.tracker.builds.verify(&Target::of(unit), self.plan) {
+        if let Err(failure) = self.tracker.builds.verify(&Target::of(unit), self.plan, registry) {
             let latest = self.directory.store(unit).join("latest");
             if let Some(results) = &results {
                 self.tracker.add_doubtful(BUILD_CHANGED, results, &latest)?;
@@ -299,7 +309,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             self.tracker.add_clean_runs_of_hunt(unit, &child.output)?;
         }
         if is_unfinished_hunt {
-            return self.leave_unfinished(unit, results.as_ref());
+            return self.leave_unfinished(unit, results.as_ref(), registry);
         }
         if verdict.is_none_or(|verdict| verdict == RunVerdict::HarnessError) {
             // A full disk is an error of the campaign, and not the result of the unit.
@@ -309,7 +319,7 @@ impl<'a, 'b> Shard<'a, 'b> {
         }
         // Before the record, which marks the unit as finished.
         if let Some(results) = &results {
-            self.tracker.add_unit(unit, results)?;
+            self.tracker.add_unit(unit, results, registry)?;
             if unit.is_open_ended() && results.assessment.confirmed().next().is_some() {
                 self.shortened_hunt = Some(unit);
             }

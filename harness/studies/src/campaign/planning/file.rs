@@ -28,6 +28,7 @@ use crate::config;
 use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 use crate::units::{Span, Timing};
+use splitbrain_runner::config::registry::Registry;
 
 /// The budget of a campaign that is planned for a system.
 const DEFAULT_BUDGET: Span = Span::seconds(30 * 60);
@@ -183,7 +184,7 @@ impl CampaignFile {
     ///
     /// # Errors
     /// As [`Self::read`], and if the system is invalid.
-    pub fn open(subject: &Path, budget: Option<Span>) -> Result<Self> {
+    pub fn open(subject: &Path, budget: Option<Span>, registry: &Registry) -> Result<Self> {
         if !names_system(subject) {
             if !subject.exists() {
                 return Err(Failure::Usage(format!(
@@ -201,6 +202,7 @@ impl CampaignFile {
             &subject.to_string_lossy(),
             Path::new(""),
             budget,
+            registry,
         )?)
     }
 
@@ -208,8 +210,13 @@ impl CampaignFile {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system is invalid.
-    pub fn text_for(system: &str, directory: &Path, budget: Option<Span>) -> Result<String> {
-        let known = catalog::system(system)?;
+    pub fn text_for(
+        system: &str,
+        directory: &Path,
+        budget: Option<Span>,
+        registry: &Registry,
+    ) -> Result<String> {
+        let known = registry.system(system)?;
         let name = known.name().split('@').next().unwrap_or_default();
         let path = match catalog::names_a_file(system) && !directory.as_os_str().is_empty() {
             true => {

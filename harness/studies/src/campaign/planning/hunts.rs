@@ -11,6 +11,7 @@ use serde::Deserialize;
 use crate::failure::{Failure, Result};
 use crate::units::{Span, Timing};
 use crate::{catalog, hunt};
+use splitbrain_runner::config::registry::Registry;
 
 /// The budget of a hunt for a mutant, or in a campaign without a budget.
 const BUDGET: Span = Span::seconds(10 * 60);
@@ -96,7 +97,12 @@ pub(crate) fn is_of_all(unit: &Unit) -> bool {
 
 /// The hunts of a campaign, the open-ended ones last. Their default seed is the date, because the corpus gains nothing from
 /// the same runs.
-pub(super) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Vec<Unit>> {
+pub(super) fn units(
+    file: &CampaignFile,
+    night: &str,
+    first_seed: Option<u64>,
+    registry: &Registry,
+) -> Result<Vec<Unit>> {
     let date: String = night.chars().filter(char::is_ascii_digit).collect();
     let seed = first_seed.or(date.parse().ok()).unwrap_or(1);
     let mut units = Vec::new();
@@ -106,7 +112,8 @@ pub(super) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -
             return Err(rejected(&"it names no `systems`"));
         }
         for subject in &searches.systems {
-            let unit = unit(searches, subject, seed, file.budget).map_err(|failure| rejected(&failure))?;
+            let unit =
+                unit(searches, subject, seed, file.budget, registry).map_err(|failure| rejected(&failure))?;
             match file.budget {
                 Some(budget) if unit.is_open_ended() => check_budget(budget.0)?,
                 Some(budget) if unit.time_limit > budget => {
@@ -124,20 +131,22 @@ pub(super) fn units(file: &CampaignFile, night: &str, first_seed: Option<u64>) -
     Ok(units)
 }
 
-fn unit(searches: &Searches, subject: &str, seed: u64, total: Option<Span>) -> Result<Unit> {
-    let (system, mutant) = catalog::subject(subject)?;
+fn unit(
+    searches: &Searches,
+    subject: &str,
+    seed: u64,
+    total: Option<Span>,
+    registry: &Registry,
+) -> Result<Unit> {
+    let (system, mutant) = registry.subject(subject)?;
     let shared = total.filter(|_| searches.budget.is_none() && mutant.is_none());
     let budget = searches.budget.or(shared).unwrap_or(BUDGET);
-    hunt::check(system, &searches.nemesis, budget)?;
-    let faults = catalog::faults(hunt::named_faults(&searches.nemesis)?)?;
+    hunt::check(&system, &searches.nemesis, budget, registry)?;
+    let faults = registry.faults(hunt::named_faults(&searches.nemesis)?)?;
     for workload in &searches.workloads {
-        catalog::workload_of(system, Some(workload))?;
+        registry.workload_of(&system, Some(workload))?;
     }
-    let own = system.spec();
-    let described_by = own
-        .and_then(|own| own.path())
-        .map(PlannedFile::read)
-        .transpose()?;
+    let described_by = system.spec().path().map(PlannedFile::read).transpose()?;
     let named = described_by.as_ref().map_or_else(
         || system.name().to_owned(),
         |file| file.path.display().to_string(),
@@ -190,7 +199,7 @@ pub(crate) mod tests {
 
     pub(crate) fn plan(hunt: &str, night: &str) -> Result<Plan> {
         let text = format!("name = \"x\"\n[[matrix]]\nsystems = [\"zab\"]\nrepeats = 2\n[[hunt]]\n{hunt}");
-        Plan::make(&CampaignFile::parse(&text)?, night, None)
+        Plan::make(&CampaignFile::parse(&text)?, night, None, &Registry::default())
     }
 
     #[test]
@@ -232,7 +241,12 @@ pub(crate) mod tests {
 
     fn with_budget(budget: &str, hunts: &str) -> Result<Plan> {
         let text = format!("name = 'x'\nbudget = '{budget}'\n[[hunt]]\nsystems = ['raft']\n{hunts}");
-        Plan::make(&CampaignFile::parse(&text)?, "2026-01-31", None)
+        Plan::make(
+            &CampaignFile::parse(&text)?,
+            "2026-01-31",
+            None,
+            &Registry::default(),
+        )
     }
 
     #[test]

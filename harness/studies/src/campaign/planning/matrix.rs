@@ -12,12 +12,17 @@ use crate::failure::{Failure, Result};
 use crate::options::TestOptions;
 use crate::rerun;
 use crate::test_file::Test;
+use splitbrain_runner::config::registry::Registry;
 
 /// The nemesis name that disables fault injection.
 const NO_NEMESIS: &str = "none";
 
 /// The units of a matrix, each with the index of its seed.
-pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usize, Unit)>> {
+pub(crate) fn units(
+    matrix: &Matrix,
+    first_seed: Option<u64>,
+    registry: &Registry,
+) -> Result<Vec<(usize, Unit)>> {
     if matrix.systems.is_empty() {
         return Err(Failure::Usage(
             "it has no units: it names no `systems`".to_owned(),
@@ -25,22 +30,29 @@ pub(crate) fn units(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<(usi
     }
     let seeds = seeds(matrix, first_seed)?;
     let mut units = Vec::new();
-    for options in cells(matrix)? {
+    for options in cells(matrix, registry)? {
         // The seed affects when faults are injected, not whether the options are compatible.
         let seeded = TestOptions {
+            // Another known bug could end each run early.
+            stop_on_violation: options.stop_on_violation.or(Some(false)),
             seed: seeds.first().copied(),
             ..options.clone()
         };
-        let test = config::configure(seeded)?;
-        let spec = test.spec();
-        let described_by = spec
-            .and_then(|spec| spec.path())
-            .map(PlannedFile::read)
-            .transpose()?;
-        let all_read_modes = options.read_mode.is_empty();
+        let test = config::configure(seeded, registry)?;
+        let described_by = test.spec().path().map(PlannedFile::read).transpose()?;
+        // A unit names its read modes exactly if the matrix does.
+        let read_mode = if options.read_mode.is_empty() {
+            Vec::new()
+        } else {
+            test.read_mode_names()
+        };
+        let pinned = TestOptions {
+            read_mode,
+            ..test.options.clone()
+        };
         let cell_units = seeds
             .iter()
-            .map(|seed| unit(&test, described_by.as_ref(), all_read_modes, *seed));
+            .map(|seed| unit(&test, &pinned, described_by.as_ref(), *seed));
         units.extend(cell_units.enumerate());
     }
     Ok(units)
@@ -85,10 +97,10 @@ fn seeds(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<u64>> {
 }
 
 /// The options of each cell.
-fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
+fn cells(matrix: &Matrix, registry: &Registry) -> Result<Vec<TestOptions>> {
     let mut cells = Vec::new();
     for subject in &matrix.systems {
-        let subject_options = subject_options(matrix, subject)?;
+        let subject_options = subject_options(matrix, subject, registry)?;
         for options in subject_options {
             for workload in choices(&matrix.workloads) {
                 for nodes in choices(&matrix.nodes) {
@@ -108,10 +120,10 @@ fn cells(matrix: &Matrix) -> Result<Vec<TestOptions>> {
 }
 
 /// The options for a system or mutant, for each combination of faults and timing.
-fn subject_options(matrix: &Matrix, subject: &str) -> Result<Vec<TestOptions>> {
-    let (system, info) = catalog::subject(subject)?;
+fn subject_options(matrix: &Matrix, subject: &str, registry: &Registry) -> Result<Vec<TestOptions>> {
+    let (system, info) = registry.subject(subject)?;
     let base = TestOptions {
-        system: Some(catalog::reference(system)),
+        system: Some(catalog::reference(&system)),
         mutant: info.map(|_| subject.to_owned()),
         read_mode: matrix.read_modes.clone(),
         time_limit: matrix.time_limit,
@@ -166,13 +178,19 @@ fn recipe(info: &MutantInfo) -> Result<TestOptions> {
 }
 
 /// The unit that runs a test with another seed.
-fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, seed: u64) -> Unit {
+fn unit(test: &Test, options: &TestOptions, described_by: Option<&PlannedFile>, seed: u64) -> Unit {
     // The ID includes the time limit even if the run derives it, because stored IDs do. The default
     // schedule is the exception: its limit depends on the seed, and a cell must not.
-    let mut with_limit = test.clone();
-    with_limit.has_derived_time_limit &= test.is_paced();
-    let shared = |test: &Test| {
-        let mut arguments = rerun::arguments(test, all_read_modes);
+    let time_limit = test
+        .options
+        .time_limit
+        .or((!test.faults.is_paced).then_some(test.load.time_limit));
+    let with_limit = TestOptions {
+        time_limit,
+        ..options.clone()
+    };
+    let shared = |options: &TestOptions| {
+        let mut arguments = options.arguments();
         arguments.retain(|(flag, _)| !["seed", "store", "name"].contains(flag));
         arguments
     };
@@ -194,14 +212,14 @@ fn unit(test: &Test, described_by: Option<&PlannedFile>, all_read_modes: bool, s
         system: test.system.clone(),
         mutant: test.mutant.clone(),
         read_modes: test.read_mode_names(),
-        workload: test.workload.clone(),
+        workload: test.load.workload.clone(),
         nemesis: test.fault_names(),
         nodes: count(test.layout().voters),
-        observers: count(test.observers),
-        timing: test.timing,
-        time_limit: test.time_limit,
+        observers: count(test.cluster.observers),
+        timing: test.options.timing.unwrap_or_default(),
+        time_limit: test.load.time_limit,
         seed,
-        arguments: with_seed(&shared(test)).iter().map(text).collect(),
+        arguments: with_seed(&shared(options)).iter().map(text).collect(),
         described_by: described_by.cloned(),
         is_search: false,
     }
@@ -220,7 +238,7 @@ mod tests {
 
     fn matrix(text: &str) -> Result<Vec<(usize, Unit)>> {
         let file = CampaignFile::parse(&format!("name = \"x\"\n[[matrix]]\n{text}")).unwrap();
-        units(&file.matrix[0], None)
+        units(&file.matrix[0], None, &Registry::default())
     }
 
     #[test]
@@ -274,16 +292,21 @@ mod tests {
             "systems = [\"raft/answer-before-commit\"]\nseeds = [18446744073709551]\ntime-limit = \"5s\"";
         let unit = matrix(text).unwrap().remove(0).1;
         let line = format!("splitbrain run {}", unit.arguments.join(" "));
-        let test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let test =
+            config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(
             (test.seed, test.mutant.as_deref()),
             (unit.seed, Some("answer-before-commit"))
         );
         assert_eq!(
-            test.nemesis.iter().map(|kind| kind.name()).collect::<Vec<_>>(),
+            test.faults
+                .kinds
+                .iter()
+                .map(|kind| kind.name())
+                .collect::<Vec<_>>(),
             unit.nemesis
         );
-        assert_eq!(test.time_limit, unit.time_limit);
+        assert_eq!(test.load.time_limit, unit.time_limit);
     }
 
     #[test]
@@ -321,13 +344,16 @@ mod tests {
         known.check().unwrap();
 
         let line = format!("splitbrain run {}", planned.arguments.join(" "));
-        let mut test = config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
+        let mut test =
+            config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let relocated = PlannedFile {
             path: "/elsewhere/system.toml".into(),
             ..known.clone()
         };
-        test.spec.as_mut().unwrap().file.clone_from(&relocated.path);
-        let moved = unit(&test, Some(&relocated), true, 1);
+        let mut spec = test.spec().clone();
+        spec.file.clone_from(&relocated.path);
+        test = test.with_spec(spec);
+        let moved = unit(&test, &test.options, Some(&relocated), 1);
         assert_eq!((&moved.id, &moved.cell), (&planned.id, &planned.cell));
         assert!(
             moved
@@ -342,7 +368,7 @@ mod tests {
             "{message}"
         );
         let changed = PlannedFile::read(&file).unwrap();
-        assert_ne!(unit(&test, Some(&changed), true, 1).id, planned.id);
+        assert_ne!(unit(&test, &test.options, Some(&changed), 1).id, planned.id);
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::rerun::quoted;
 use crate::units::{Span, Timing};
+use splitbrain_runner::config::registry::Registry;
 
 /// The format name in the header.
 const FORMAT: &str = "splitbrain-plan";
@@ -209,17 +210,22 @@ impl Plan {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the campaign is invalid or has no units.
-    pub fn make(file: &CampaignFile, night: &str, first_seed: Option<u64>) -> Result<Self> {
+    pub fn make(
+        file: &CampaignFile,
+        night: &str,
+        first_seed: Option<u64>,
+        registry: &Registry,
+    ) -> Result<Self> {
         check_night(night)?;
         check_size(file, first_seed)?;
         let mut units = Vec::new();
         for (number, matrix) in (1..).zip(&file.matrix) {
-            let of_matrix = matrix::units(matrix, first_seed)
+            let of_matrix = matrix::units(matrix, first_seed, registry)
                 .map_err(|failure| Failure::Usage(format!("in matrix {number}: {failure}")))?;
             units.extend(of_matrix);
         }
         // Hunts run last and use the remaining time.
-        let hunt_units = hunts::units(file, night, first_seed)?;
+        let hunt_units = hunts::units(file, night, first_seed, registry)?;
         units.extend(hunt_units.into_iter().map(|unit| (usize::MAX, unit)));
         disambiguate_system_names(&mut units)?;
         let mut seen = BTreeSet::new();
@@ -430,13 +436,24 @@ mod tests {
                         time-limit = \"5s\"\n";
 
     fn plan(text: &str) -> Result<Plan> {
-        Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None)
+        Plan::make(
+            &CampaignFile::parse(text).unwrap(),
+            "2026-01-31",
+            None,
+            &Registry::default(),
+        )
     }
 
     #[test]
     fn a_stored_plan_with_a_former_option_name_is_the_same_plan() {
         let text = "name = 'x'\n[[matrix]]\nsystems = ['raft']\nrun.consistency = 'legal'";
-        let plan = Plan::make(&CampaignFile::parse(text).unwrap(), "2026-01-31", None).unwrap();
+        let plan = Plan::make(
+            &CampaignFile::parse(text).unwrap(),
+            "2026-01-31",
+            None,
+            &Registry::default(),
+        )
+        .unwrap();
         let stored = plan.text().replace("--consistency=", "--claim=");
         assert_ne!(stored, plan.text());
         assert_eq!(
@@ -464,7 +481,13 @@ mod tests {
         let smaller = FILE
             .replace("name = \"x\"", "name = \"y\"")
             .replace("nodes = [3, 5]", "nodes = [5]");
-        let other = Plan::make(&CampaignFile::parse(&smaller).unwrap(), "2026-02-01", None).unwrap();
+        let other = Plan::make(
+            &CampaignFile::parse(&smaller).unwrap(),
+            "2026-02-01",
+            None,
+            &Registry::default(),
+        )
+        .unwrap();
         assert_ne!(original.header.hash, other.header.hash);
         assert!(other.units.iter().all(|unit| original.units.contains(unit)));
     }
@@ -509,7 +532,7 @@ mod tests {
             ("deploy/kubernetes/nightly.toml", "nightly", 200..=1_000),
         ] {
             let file = CampaignFile::read(&root.join(path)).unwrap();
-            let plan = Plan::make(&file, "2026-01-31", None).unwrap();
+            let plan = Plan::make(&file, "2026-01-31", None, &Registry::default()).unwrap();
             assert_eq!(plan.header.campaign, name);
             assert!(units.contains(&plan.units.len()), "{path}: {}", plan.units.len());
         }

@@ -14,6 +14,7 @@ use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::tracking::Ledger;
 use crate::failure::{Failure, Result};
 use crate::store::DASHBOARD_LINK;
+use splitbrain_runner::config::registry::Registry;
 
 const SETUP: &str = "setup.json";
 
@@ -48,8 +49,8 @@ impl Setup {
 }
 
 /// The hash of a plan for a fixed date and seed. Unlike one of the text, it ignores comments and layout.
-pub(crate) fn fingerprint(file: &CampaignFile) -> Result<String> {
-    Ok(Plan::make(file, "2000-01-01", Some(1))?.header.hash)
+pub(crate) fn fingerprint(file: &CampaignFile, registry: &Registry) -> Result<String> {
+    Ok(Plan::make(file, "2000-01-01", Some(1), registry)?.header.hash)
 }
 
 /// Creates the directory of a nightly run. With a `database`, the nightly run replays the bugs that this knows.
@@ -62,6 +63,7 @@ pub fn create_night(
     file: &CampaignFile,
     plan: &Plan,
     database: Option<&Path>,
+    registry: &Registry,
 ) -> Result<CampaignDirectory> {
     let header = &plan.header;
     if path.join(SETUP).exists() {
@@ -72,7 +74,7 @@ pub fn create_night(
     // If this fails, no plan may remain that would run without the known bugs.
     let ledger = database.map(|it| Nights::create(it)?.ledger_before(&header.campaign, &header.night));
     let setup = Setup {
-        fingerprint: Some(fingerprint(file)?),
+        fingerprint: Some(fingerprint(file, registry)?),
         ledger: ledger.transpose()?,
     };
     let directory = CampaignDirectory::plan(path, plan)?;

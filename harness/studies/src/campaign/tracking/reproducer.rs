@@ -1,7 +1,7 @@
 //! A test that shows a bug. It is stored in the database, so it does not depend on any run directory.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use crate::assess::names::FAULTS_REACHED_SYSTEM;
 use crate::bugs::FailureRate;
 use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::{Unit, sha256};
+use crate::config::options::TestOptions;
 use crate::executor::run_command;
 use crate::failure::{Failure, Result};
-use crate::shrink::expected_load;
+use crate::shrink::Setup;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
 use crate::units::Span;
 use crate::{rerun, schedule_file};
+use splitbrain_runner::config::registry::Registry;
 
-/// The options that say where a run's files are, and not what it tests.
-const LOCATIONS: [&str; 3] = ["--store=", "--name=", "--schedule="];
 /// What a run takes beyond its load, roughly.
 const OVERHEAD: Duration = Duration::from_secs(3);
 
@@ -50,6 +50,8 @@ pub(crate) struct Reproducer {
     baseline: Option<Baseline>,
     /// The options that were defaults when it was stored, and no longer are. They are not part of its ID.
     pub(crate) defaults: Vec<String>,
+    /// Always true. Without it, `migrate` gives a short test the fixed times that it had when it was stored.
+    has_short_episodes: bool,
 }
 
 /// A short test seldom has all the evidence for a pass, although it shows its bug.
@@ -89,32 +91,45 @@ impl Reproducer {
             load_ms: unit.time_limit.as_millis(),
             baseline: None,
             defaults: Vec::new(),
+            has_short_episodes: true,
             rate: FailureRate::default(),
         }
     }
 
     /// The test of a stored run. The run may name a copy of the system file, so the caller knows the `target` better.
-    pub(crate) fn of_run(directory: &Path, target: &Target) -> Result<Self> {
-        Ok(Self::of_test(
-            Test::read(&RunDirectory::open(directory)?.test_json())?,
-            target,
-        ))
+    pub(crate) fn of_run(directory: &Path, target: &Target, registry: &Registry) -> Result<Self> {
+        let test = splitbrain_runner::read_plan(&RunDirectory::open(directory)?, registry)?;
+        Ok(Self::of_test(&test, target))
     }
 
-    pub(crate) fn of_test(mut test: Test, target: &Target) -> Self {
+    pub(crate) fn of_test(test: &Test, target: &Target) -> Self {
+        Self::of_setup(
+            test.options.clone(),
+            &Setup::new(test, test.faults.schedule.clone()),
+            target,
+        )
+    }
+
+    /// The test of a smaller run, which has its faults in a schedule file.
+    pub(crate) fn of_trial(setup: &Setup, target: &Target) -> Self {
+        Self::of_setup(setup.options(Some(PathBuf::new())), setup, target)
+    }
+
+    fn of_setup(mut options: TestOptions, setup: &Setup, target: &Target) -> Self {
+        let has_schedule = options.schedule.take().is_some();
+        (options.store, options.name) = (None, None);
         // Another known bug could end each replay early. A repeated schedule would take too long without that.
-        test.stop_on_violation &= test.schedule.repeat.is_some();
-        test.stops_when_decided = false;
-        let mut words = rerun::words(&test, test.has_all_read_modes);
-        words.retain(|word| !LOCATIONS.iter().any(|it| word.starts_with(it)));
-        let schedule = || schedule_file::to_toml(&test.schedule, &[], test.first_node());
+        let stops = options.stop_on_violation == Some(true) && setup.is_repeated();
+        let stops_by_default = !has_schedule && setup.original().is_decided_by_a_violation();
+        options.stop_on_violation = (stops || stops_by_default).then_some(stops);
         Self {
             target: target.clone(),
-            arguments: target.others(&words),
-            schedule: test.schedule_file.is_some().then(schedule),
-            load_ms: expected_load(&test).as_millis() as u64,
+            arguments: target.others(&options.words()),
+            schedule: has_schedule.then(|| setup.schedule_text()),
+            load_ms: setup.expected().as_millis() as u64,
             baseline: None,
             defaults: Vec::new(),
+            has_short_episodes: true,
             rate: FailureRate::default(),
         }
     }

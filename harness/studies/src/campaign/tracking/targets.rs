@@ -199,13 +199,20 @@ impl TargetNames {
 mod tests {
     use super::*;
     use crate::campaign::planning::file::CampaignFile;
+    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn a_release_replaces_another_only_if_that_is_unambiguous() {
         let mut targets = Targets::default();
         let mut ids = |systems: &str| {
             let text = format!("name = 'a'\n[[matrix]]\nsystems = [{systems}]\ntime-limit = '9s'");
-            let plan = Plan::make(&CampaignFile::parse(&text).unwrap(), "2026-01-01", None).unwrap();
+            let plan = Plan::make(
+                &CampaignFile::parse(&text).unwrap(),
+                "2026-01-01",
+                None,
+                &Registry::default(),
+            )
+            .unwrap();
             targets.add(&plan, &Builds::default());
             Vec::from_iter(targets.planned.iter().map(|id| id.0))
         };

@@ -1,6 +1,7 @@
 use clap::Parser;
 
 use super::*;
+use splitbrain_runner::config::registry::Registry;
 
 #[derive(Parser)]
 struct Line {
@@ -11,7 +12,7 @@ struct Line {
 fn plan(line: &str) -> Result<Plan> {
     let words = ["compare"].into_iter().chain(line.split_whitespace());
     let line = Line::try_parse_from(words).unwrap();
-    line.options.plan()
+    line.options.plan(&Registry::default())
 }
 
 #[test]
@@ -23,15 +24,15 @@ fn pairs_have_the_same_seed_schedule_and_load() {
     for [a, b] in plan.runs.as_chunks().0 {
         assert_eq!((a.entrant, b.entrant, a.shape), (0, 1, b.shape));
         let (a, b) = (&a.test, &b.test);
-        assert_eq!((a.seed, &a.schedule), (b.seed, &b.schedule));
-        assert!(!a.schedule.events.is_empty());
+        assert_eq!((a.seed, &a.faults.schedule), (b.seed, &b.faults.schedule));
+        assert!(!a.faults.schedule.events.is_empty());
         assert_eq!(
-            (&a.mix, &a.threads, &a.workload),
-            (&b.mix, &b.threads, &b.workload)
+            (&a.load.mix, &a.load.threads, &a.load.workload),
+            (&b.load.mix, &b.load.threads, &b.load.workload)
         );
         assert_eq!(
-            (a.time_limit, a.op_timeout, a.rate),
-            (b.time_limit, b.op_timeout, b.rate)
+            (a.load.time_limit, a.load.op_timeout, a.load.rate),
+            (b.load.time_limit, b.load.op_timeout, b.load.rate)
         );
         assert_ne!((&a.mutant, &a.name), (&b.mutant, &b.name));
     }
@@ -44,7 +45,9 @@ fn the_schedule_depends_on_seed_size_and_faults_alone() {
     let schedules = |line: &str| {
         let line = format!("--seed 7 --nodes 5 --nemesis partition {line}");
         let runs = plan(&line).unwrap().runs;
-        runs.into_iter().map(|run| run.test.schedule).collect::<Vec<_>>()
+        runs.into_iter()
+            .map(|run| run.test.faults.schedule.clone())
+            .collect::<Vec<_>>()
     };
     let of_all = schedules("--systems raft");
     assert_eq!(
@@ -133,10 +136,10 @@ fn unlike_systems_meet_the_same_faults_with_as_many_clients() {
     assert_eq!(names, ["raft-5n", "zab-5n", "zab-5n-1o"]);
     let [raft, zab, observed] = [0, 1, 2].map(|at| &plan.runs[at].test);
     assert_eq!(
-        (&raft.schedule, raft.concurrency),
-        (&zab.schedule, zab.concurrency)
+        (&raft.faults.schedule, raft.load.concurrency),
+        (&zab.faults.schedule, zab.load.concurrency)
     );
-    assert_eq!(&raft.schedule, &observed.schedule);
+    assert_eq!(&raft.faults.schedule, &observed.faults.schedule);
     // Each pair of node and read mode has as many clients that only read as others.
     for test in [raft, zab] {
         let places = test.placements();
@@ -209,7 +212,7 @@ fn a_single_server_is_compared_with_one_node_and_kills() {
 #[test]
 fn a_schedule_without_faults_is_allowed() {
     let plan = plan("--systems raft --nemesis none --nodes 3").unwrap();
-    assert!(plan.runs[0].test.schedule.events.is_empty());
+    assert!(plan.runs[0].test.faults.schedule.events.is_empty());
 }
 
 #[test]

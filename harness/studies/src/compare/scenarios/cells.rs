@@ -18,7 +18,7 @@ use super::definition::Scenario;
 use super::isolation;
 use super::plan::{Group, Subject};
 use super::stalled_clock;
-use splitbrain_systems::{Asked, ReadModeInfo};
+use splitbrain_systems::{Asked, OfferedMode};
 
 use crate::check::anomaly_names::Naming;
 use crate::check::results;
@@ -29,6 +29,7 @@ use crate::failure::Result;
 use crate::report::responders;
 use crate::test_file::Test;
 use crate::time_scale::{Failover, TimeScale};
+use splitbrain_runner::config::registry::Registry;
 
 /// The models to refute, from the most serious anomaly to the least.
 const CANDIDATES: [Consistency; 3] = [
@@ -84,7 +85,12 @@ impl Finished<'_> {
     ///
     /// # Errors
     /// If the system is unknown.
-    pub(super) fn observations(&self, subject: &Subject<'_>, group: &Group) -> Result<Vec<Observation>> {
+    pub(super) fn observations(
+        &self,
+        subject: &Subject<'_>,
+        group: &Group,
+        registry: &Registry,
+    ) -> Result<Vec<Observation>> {
         let ordered = Ordered::new(
             self.history,
             self.test.versions()?,
@@ -94,7 +100,7 @@ impl Finished<'_> {
         let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
             let info = group.iter().find(|info| info.name == mode.name)?;
             let is_assumption_broken = subject.breaks_assumption(self.scenario, info);
-            let mut observation = self.observe(&ordered, index, info, is_assumption_broken);
+            let mut observation = self.observe(&ordered, index, info, is_assumption_broken, registry);
             self.add_joint_violation(&mut observation.cell, index);
             Some(observation)
         };
@@ -123,8 +129,9 @@ impl Finished<'_> {
         &self,
         ordered: &Ordered<'_>,
         index: usize,
-        info: &ReadModeInfo,
+        info: &OfferedMode,
         is_assumption_broken: bool,
+        registry: &Registry,
     ) -> Observation {
         let (claim, id) = (&self.results.claims[index], ReadModeId(index as u8));
         let part = ordered.history.for_read_mode(id);
@@ -210,7 +217,7 @@ impl Finished<'_> {
             };
             cell.anomaly = Some(class.name().to_owned());
             cell.reason.clone_from(&ops.reason);
-            ops.answered = responders::in_folder(self.directory, self.history, &ops);
+            ops.answered = responders::in_folder(self.directory, self.history, &ops, registry);
             cell.example = Some(Example {
                 seed: self.test.seed,
                 report: Some(self.report.to_owned()),
@@ -264,7 +271,7 @@ impl Finished<'_> {
         })
     }
 
-    fn add_measurements(&self, cell: &mut Cell, history: &History, mode: ReadModeId, info: &ReadModeInfo) {
+    fn add_measurements(&self, cell: &mut Cell, history: &History, mode: ReadModeId, info: &OfferedMode) {
         let costs = self.results.read_costs.iter();
         cell.costs = costs
             .filter(|it| it.read_mode == cell.read_mode)
@@ -304,7 +311,7 @@ impl Finished<'_> {
     }
 
     /// Whether the condition of the scenario arose for a read mode.
-    fn is_tested(&self, cell: &Cell, mode: ReadModeId, info: &ReadModeInfo) -> bool {
+    fn is_tested(&self, cell: &Cell, mode: ReadModeId, info: &OfferedMode) -> bool {
         match self.scenario {
             Scenario::ReadCost => {
                 let needs_leader = self.results.failovers.is_some() && info.asked == Asked::Voters;
@@ -323,14 +330,14 @@ impl Finished<'_> {
     }
 
     /// The reads of a mode that could have shown the weakness that the scenario targets.
-    fn testing_reads(&self, mode: ReadModeId, info: &ReadModeInfo) -> Vec<&Op> {
+    fn testing_reads(&self, mode: ReadModeId, info: &OfferedMode) -> Vec<&Op> {
         let episodes = self.episodes(self.history);
         let complete = episodes.filter(|it| it.faults.len() == self.scenario.faults().len());
         Vec::from_iter(complete.flat_map(|it| it.testing_reads(self.scenario, mode, info.trusts_clocks)))
     }
 
     /// Whether a mode that may be stale served none of the reads that would have been.
-    fn has_refused(&self, mode: ReadModeId, info: &ReadModeInfo) -> bool {
+    fn has_refused(&self, mode: ReadModeId, info: &OfferedMode) -> bool {
         // A node that responds only after the partition may have caught up.
         let partitions = Vec::from_iter(self.episodes(self.history).map(|it| it.partition_ns()));
         let is_served = |op: &&Op| {

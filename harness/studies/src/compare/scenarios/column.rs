@@ -17,6 +17,7 @@ use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
+use splitbrain_runner::config::registry::Registry;
 
 /// One column of the matrix.
 pub(in crate::compare) struct Column {
@@ -54,7 +55,7 @@ impl Column {
 
     pub(super) fn skip(&mut self, label: &str, group: &Group, reason: &str) {
         for mode in group {
-            self.record(Observation::not_tested(label, mode.name, reason));
+            self.record(Observation::not_tested(label, &mode.name, reason));
         }
     }
 
@@ -100,7 +101,7 @@ impl Column {
     pub(super) fn missed(&self, job: &Job<'_>) -> Group {
         let label = &job.subject.entrant.label();
         let mut modes = job.group.clone();
-        modes.retain(|mode| self.observation(label, mode.name).is_some_and(|it| it.is_missed));
+        modes.retain(|mode| self.observation(label, &mode.name).is_some_and(|it| it.is_missed));
         modes
     }
 
@@ -110,12 +111,13 @@ impl Column {
         child: &ChildRun,
         directory: &ComparisonDirectory,
         assessment: &mut Assessment,
+        registry: &Registry,
     ) {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let label = subject.entrant.label();
         let mut run = child.summary(&label, &planned.test, directory);
         let stored = child.stored.as_ref().zip(run.report.as_deref());
-        match stored.map(|(stored, report)| self.observe(job, stored, report)) {
+        match stored.map(|(stored, report)| self.observe(job, stored, report, registry)) {
             Some(Ok(observations)) => {
                 for Observation { cell, .. } in observations.iter().filter(|it| it.is_unexcused) {
                     run.verdict = RunVerdict::Violation;
@@ -166,7 +168,13 @@ impl Column {
         self.runs.push(run);
     }
 
-    fn observe(&self, job: &Job<'_>, stored: &Stored, report: &str) -> Result<Vec<Observation>> {
+    fn observe(
+        &self,
+        job: &Job<'_>,
+        stored: &Stored,
+        report: &str,
+        registry: &Registry,
+    ) -> Result<Vec<Observation>> {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let directory = RunDirectory::open(&stored.directory)?;
         let read = RunHistory::read(&planned.test, &directory.history());
@@ -184,7 +192,7 @@ impl Column {
             directory: &stored.directory,
             report,
         };
-        finished.observations(subject, group)
+        finished.observations(subject, group, registry)
     }
 }
 

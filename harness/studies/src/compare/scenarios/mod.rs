@@ -32,6 +32,7 @@ use crate::executor::{self, Batches};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::ComparisonDirectory;
+use splitbrain_runner::config::registry::Registry;
 
 /// The directory of the schedules, in that of the comparison.
 const SCHEDULES: &str = "scenarios";
@@ -104,12 +105,13 @@ impl Selection {
         executor: &mut Batches,
         directory: &ComparisonDirectory,
         assessments: &mut Assessments,
+        registry: &Registry,
     ) -> Result<Vec<Column>> {
         let mut columns = Vec::from_iter(self.scenarios.iter().map(|(it, _)| Column::new(*it)));
         // A measurement must not compete with runs of a higher load for the CPU, and real servers need more of it.
         let mut batches = BTreeMap::<_, Vec<Job<'_>>>::new();
         for subject in subjects.iter().filter(|_| !self.scenarios.is_empty()) {
-            for job in self.plan(subject, directory, &mut columns)? {
+            for job in self.plan(subject, directory, &mut columns, registry)? {
                 let scenario = columns[job.column].scenario;
                 let key = (
                     (scenario != Scenario::ReadCost, !scenario.is_measurement()),
@@ -153,6 +155,7 @@ impl Selection {
                                 &child,
                                 directory,
                                 &mut assessments.entry(label).or_default().lasting,
+                                registry,
                             );
                         }
                         None => column.skip(&label, &job.group, "the comparison was interrupted"),
@@ -170,6 +173,7 @@ impl Selection {
                         &job.group,
                         &directory.path().join(SCHEDULES),
                         self.has_fuse,
+                        registry,
                     )?;
                 }
             }
@@ -183,6 +187,7 @@ impl Selection {
         subject: &'a Subject<'a>,
         directory: &ComparisonDirectory,
         columns: &mut [Column],
+        registry: &Registry,
     ) -> Result<Vec<Job<'a>>> {
         let schedules = directory.path().join(SCHEDULES);
         fs::create_dir_all(&schedules).map_err(|error| Failure::not_writable(&schedules, &error))?;
@@ -194,7 +199,7 @@ impl Selection {
                     .or(missing.as_deref())
                 {
                     Some(reason) => Err(Failure::Usage(reason.to_owned())),
-                    None => subject.run(*scenario, &group, &schedules, self.has_fuse),
+                    None => subject.run(*scenario, &group, &schedules, self.has_fuse, registry),
                 };
                 match run {
                     Ok(run) => runs.push(Job {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{Asked, Clocks, ReadModeInfo};
+use splitbrain_systems::{Asked, Clocks, OfferedMode};
 
 use super::definition::{Scenario, Script};
 use crate::catalog;
@@ -19,6 +19,7 @@ use crate::store::RunDirectory;
 use crate::time_scale::{Failover, TimeScale};
 use crate::units::{Concurrency, Span};
 use crate::workload::Weights;
+use splitbrain_runner::config::registry::Registry;
 
 /// Requests per second for each read mode, and their bounds in total. A system's own limit applies too.
 const RATE_PER_MODE: f64 = 100.0;
@@ -56,7 +57,7 @@ const WARM_UP: Span = Span::seconds(1);
 pub(in crate::compare) struct Subject<'a> {
     pub(in crate::compare) entrant: &'a Entrant,
     /// The read modes that those runs compared.
-    pub(in crate::compare) modes: Vec<&'static ReadModeInfo>,
+    pub(in crate::compare) modes: Vec<OfferedMode>,
     /// The one with the smallest cluster, whose size, options and seed the scenarios use.
     pub(in crate::compare) base: &'a PlannedRun,
     /// Its longest measured failover time.
@@ -66,7 +67,7 @@ pub(in crate::compare) struct Subject<'a> {
 }
 
 /// Read modes that are tested in one run.
-pub(super) type Group = Vec<&'static ReadModeInfo>;
+pub(super) type Group = Vec<OfferedMode>;
 
 impl Subject<'_> {
     /// Divides the read modes into the runs of a scenario.
@@ -78,17 +79,17 @@ impl Subject<'_> {
                 Scenario::IdleLeader => false,
                 Scenario::ReadCost if group.len() == COST_MODES_MAX => false,
                 Scenario::StalledClock
-                    if self.breaks_assumption(scenario, group[0])
+                    if self.breaks_assumption(scenario, &group[0])
                         != self.breaks_assumption(scenario, mode) =>
                 {
                     false
                 }
-                Scenario::PausedLeader if is_linearizable(group[0]) != is_linearizable(mode) => false,
+                Scenario::PausedLeader if is_linearizable(&group[0]) != is_linearizable(mode) => false,
                 _ => group[0].asked == mode.asked,
             };
             match groups.iter_mut().find(fits) {
-                Some(group) => group.push(mode),
-                None => groups.push(vec![mode]),
+                Some(group) => group.push(mode.clone()),
+                None => groups.push(vec![mode.clone()]),
             }
         }
         groups
@@ -120,7 +121,7 @@ impl Subject<'_> {
         Ok(
             if scenario == Scenario::ReadCost && !(on_observers && properties.driver.has_isolation_levels()) {
                 None
-            } else if test.mix.writers.is_some() {
+            } else if test.load.mix.writers.is_some() {
                 Some("it needs writers at every node; omit --writers if the system allows that")
             } else if test.layout().voters < 2 && !on_observers {
                 Some("it has a single node")
@@ -132,7 +133,7 @@ impl Subject<'_> {
                 Some("these clients do not use the leader")
             } else if scenario == Scenario::StalledClock
                 && properties.clocks != Clocks::Orders
-                && !config::uses_virtual_clocks(self.entrant.system)
+                && !config::uses_virtual_clocks(&self.entrant.system)
             {
                 Some("Splitbrain cannot stall its monotonic clock")
             } else {
@@ -151,8 +152,9 @@ impl Subject<'_> {
         group: &Group,
         directory: &Path,
         has_fuse: bool,
+        registry: &Registry,
     ) -> Result<PlannedRun> {
-        let (system, test) = (self.entrant.system, &self.base.test);
+        let (system, test) = (self.entrant.system.clone(), &self.base.test);
         let (voters, on_observers) = (test.layout().voters, group[0].asked == Asked::Observers);
         let properties = system.properties();
         let rate_max = if scenario.is_measurement() {
@@ -161,13 +163,15 @@ impl Subject<'_> {
             RATE_MAX
         };
         let rate = (RATE_PER_MODE * group.len() as f64).clamp(RATE_MIN, rate_max);
-        let rate = rate.min(properties.rate_max).min(test.rate.unwrap_or(f64::MAX));
+        let rate = rate
+            .min(properties.rate_max)
+            .min(test.load.rate.unwrap_or(f64::MAX));
         let schedule = scenario.schedule(&self.script(on_observers, rate)?);
         let name = format!(
             "{}-{}-{}",
             self.entrant.file_name(),
             scenario.name(),
-            plain(group[0].name)
+            plain(&group[0].name)
         );
         let file = directory.join(format!("{name}.toml"));
         if !schedule.events.is_empty() {
@@ -190,10 +194,10 @@ impl Subject<'_> {
             false => CostScope::Network,
         };
         let options = TestOptions {
-            system: Some(catalog::reference(system)),
+            system: Some(catalog::reference(&system)),
             mutant: (self.entrant.mutant).map(|mutant| format!("{}/{}", system.name(), mutant.name)),
             option: test
-                .options
+                .settings
                 .iter()
                 .map(|(name, value)| format!("{name}={value}"))
                 .collect(),
@@ -202,19 +206,19 @@ impl Subject<'_> {
             read_mode: group.iter().map(|mode| mode.name.to_owned()).collect(),
             // The claim does not apply, but the history still shows what these reads return.
             consistency: self
-                .breaks_assumption(scenario, group[0])
+                .breaks_assumption(scenario, &group[0])
                 .then(|| "legal".to_owned()),
-            workload: Some(test.workload.clone()),
+            workload: Some(test.load.workload.clone()),
             concurrency: Some(Concurrency::Threads(clients)),
             rate: Some(rate),
             mix: Some(MIX),
-            readers: test.mix.writers.is_none().then_some(0),
-            writers: test.mix.writers,
+            readers: test.load.mix.writers.is_none().then_some(0),
+            writers: test.load.mix.writers,
             keys: Some(1),
             move_every: moves.then_some(MOVE_EVERY),
-            op_timeout: Some(test.op_timeout),
-            failover_time: test.failover_time,
-            latency: test.latency,
+            op_timeout: Some(test.load.op_timeout),
+            failover_time: test.options.failover_time,
+            latency: test.options.latency,
             read_cost: is_cost.then_some(scope),
             // A new key would reset the staleness.
             ops_per_key: (scenario == Scenario::LongPartition).then_some(u32::MAX.into()),
@@ -234,7 +238,7 @@ impl Subject<'_> {
         };
 
         Ok(PlannedRun {
-            test: config::configure(options)?,
+            test: config::configure(options, registry)?,
             ..self.base.clone()
         })
     }
@@ -255,7 +259,7 @@ impl Subject<'_> {
         Ok(Script {
             replica: if on_observers {
                 named(voters + 1)
-            } else if properties.has_leader && test.nodes.len() == voters {
+            } else if properties.has_leader && test.cluster.nodes.len() == voters {
                 "follower".to_owned()
             } else {
                 // A follower could be a node without clients, such as a sentinel.
@@ -271,7 +275,7 @@ impl Subject<'_> {
             } else {
                 FAILOVERS
             },
-            acks: (writes * test.op_timeout.0.as_secs_f64()).clamp(ACKS_MIN, ACKS_MAX) as u64,
+            acks: (writes * test.load.op_timeout.0.as_secs_f64()).clamp(ACKS_MIN, ACKS_MAX) as u64,
             within_ms: Span(within).as_millis(),
             gap_ms: Span(GAP_MIN.max(failover.unwrap_or_default())).as_millis(),
             restart_ms: Span(GAP_MIN.max(2 * self.start_up)).as_millis(),
@@ -282,14 +286,14 @@ impl Subject<'_> {
 
     /// Whether the scenario breaks an assumption of the read mode. A system file rarely states whether its system relies on
     /// clocks, so a stalled one excuses the stale reads of its linearizable modes.
-    pub(super) fn breaks_assumption(&self, scenario: Scenario, mode: &ReadModeInfo) -> bool {
+    pub(super) fn breaks_assumption(&self, scenario: Scenario, mode: &OfferedMode) -> bool {
         scenario == Scenario::StalledClock
             && (mode.trusts_clocks || is_linearizable(mode) && !self.entrant.system.is_bundled())
     }
 }
 
 /// Such a read waits for other nodes, and may delay the weaker ones behind it until the leader has stepped down.
-fn is_linearizable(mode: &ReadModeInfo) -> bool {
+fn is_linearizable(mode: &OfferedMode) -> bool {
     mode.claim == Consistency::Linearizable.name()
 }
 
@@ -310,7 +314,7 @@ mod tests {
             writers: Some(1),
             ..ComparisonOptions::default()
         };
-        let plan = options.plan().unwrap();
+        let plan = options.plan(&Registry::default()).unwrap();
         let subject = Subject {
             entrant: &plan.entrants[0],
             modes: plan.entrants[0].modes_in(0),
@@ -318,12 +322,18 @@ mod tests {
             failover: None,
             start_up: Duration::ZERO,
         };
-        let group = vec![subject.modes[0]];
+        let group = vec![<OfferedMode as Clone>::clone(&subject.modes[0])];
         for scenario in Scenario::ALL {
             let reason = subject.unsupported_reason(scenario, &group).unwrap();
             assert_eq!(reason.is_none(), scenario == Scenario::ReadCost);
         }
-        let run = subject.run(Scenario::ReadCost, &group, Path::new("unused"), false);
-        assert_eq!(run.unwrap().test.mix.writers, Some(1));
+        let run = subject.run(
+            Scenario::ReadCost,
+            &group,
+            Path::new("unused"),
+            false,
+            &Registry::default(),
+        );
+        assert_eq!(run.unwrap().test.load.mix.writers, Some(1));
     }
 }

@@ -260,7 +260,7 @@ impl CrashPoints {
     /// The faults of one crash.
     fn crash(&mut self, crash: Crash, field: &Field, now_ms: u64, times: Times) -> Vec<ScheduledFault> {
         let CrashPoint { phase, trigger, .. } = &self.points[crash.point];
-        let phase = self.phases.iter().copied().find(|known| known.name == phase);
+        let phase = self.phases.iter().copied().find(|known| *known.name == **phase);
         let phase = phase.map(|it| {
             if crash.of_all {
                 it
@@ -381,6 +381,7 @@ pub(super) fn summary(points: &[CrashPoint]) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::Node;
+    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
 

@@ -13,6 +13,7 @@ use crate::hunt::pacing::Times;
 use crate::hunt::script::RECOVERY_PHASES;
 use crate::workload::Random;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_nemesis::schedule::Name;
 
 /// The acknowledgements before a phase is provoked: they show that the cluster has recovered, and are data to lose.
 const ACKS: u64 = 20;
@@ -20,7 +21,7 @@ const ACKS: u64 = 20;
 /// A phase, and the fault that provokes it.
 #[derive(Clone, Copy)]
 pub(super) struct Phase {
-    pub(super) name: &'static str,
+    pub(super) name: Name,
     pub(super) variant: FaultSpec,
     pub(super) target: Option<&'static str>,
     /// How long the fault lasts, if the phase begins when it ends.
@@ -34,8 +35,8 @@ impl Phase {
             FaultKind::Power.at(NodeSet::One),
             FaultSpec::partition(PartitionShape::One),
         );
-        let phase = |name, variant, target, outage_ms| Self {
-            name,
+        let phase = |name: &str, variant, target, outage_ms| Self {
+            name: Name::checked(name),
             variant,
             target,
             outage_ms,
@@ -58,7 +59,7 @@ impl Phase {
             )));
         }
         let actions = field.system.properties().actions.iter();
-        phases.extend(actions.map(|action| phase(action.name, FaultSpec::action(action.name), None, None)));
+        phases.extend(actions.map(|action| phase(&action.name, FaultSpec::action(&action.name), None, None)));
         for phase in phases.iter_mut().filter(|_| field.sizes[0] == 1) {
             phase.target = phase.target.and(Some("any"));
         }
@@ -78,7 +79,7 @@ impl Phase {
     /// The phase that leads up to a crash of one node.
     pub(super) fn for_one_crash(mut self, field: &Field, times: Times) -> Self {
         // A former leader also misses an election. In the survey, that election would look like background work.
-        if self.name == SNAPSHOT
+        if *self.name == *SNAPSHOT
             && field.system.properties().has_leader
             && times.has_episodes(field, field.sizes[0])
         {
@@ -89,7 +90,7 @@ impl Phase {
 
     /// How long its file operations may take to appear.
     pub(super) fn wait_ms(self, times: Times) -> u64 {
-        match self.name {
+        match &*self.name {
             // The node must start and receive the snapshot before it can install it.
             SNAPSHOT => RECOVERY_PHASES * times.phase_ms(),
             _ => times.phase_ms(),
@@ -126,7 +127,7 @@ impl Phase {
         let stop_ms = start_ms + self.outage_ms.unwrap_or(length_ms);
         ScheduledFault {
             at: Some(Box::new(trigger)),
-            until: (self.name == SNAPSHOT)
+            until: (*self.name == *SNAPSHOT)
                 .then(|| until_writes(field, MISSED_WRITES, times))
                 .flatten()
                 .map(Box::new),

@@ -22,7 +22,7 @@ pub(super) struct Survey {
     /// The seed of the run in progress.
     running: Option<u64>,
     /// The phases that the last attempt did not provoke, or whose outage ended too early.
-    omitted: Vec<&'static str>,
+    omitted: Vec<String>,
 }
 
 impl Survey {
@@ -49,7 +49,7 @@ impl Survey {
     ) -> Option<Vec<CrashPoint>> {
         self.running.take_if(|running| *running == seed)?;
         let omitted = provoked(phases, faults).filter(|(_, fault)| fault.is_none_or(|it| it.missed_trigger));
-        self.omitted = omitted.map(|(phase, _)| phase.name).collect();
+        self.omitted = omitted.map(|(phase, _)| phase.name.to_string()).collect();
         Some(points(phases, faults, events))
     }
 
@@ -121,7 +121,7 @@ fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEvent]) -> Vec
             continue;
         };
         groups.push((
-            phase.name,
+            &phase.name,
             phase.on(),
             events
                 .iter()
@@ -191,6 +191,8 @@ fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEvent]) -> Vec
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::NodeSet;
+    use splitbrain_nemesis::schedule::Name;
+    use splitbrain_runner::config::registry::Registry;
 
     use super::super::ELECTION;
     use super::super::tests::{event, fault};
@@ -242,7 +244,7 @@ mod tests {
         assert_eq!(omitted_after(&faults), None);
         assert!(omitted_after(&faults[..3]).unwrap().starts_with(ELECTION));
         faults[4].rejection = Some("not permitted".to_owned());
-        assert_eq!(omitted_after(&faults).as_deref(), Some(phases[4].name));
+        assert_eq!(omitted_after(&faults).as_deref(), Some(&*phases[4].name));
         faults[2].missed_trigger = true;
         assert!(omitted_after(&faults).unwrap().starts_with(SNAPSHOT));
     }
@@ -250,7 +252,7 @@ mod tests {
     #[test]
     fn points_are_the_distinct_operations_of_each_phase_at_its_nodes() {
         let restart = Phase {
-            name: "start-up",
+            name: Name::checked("start-up"),
             variant: FaultKind::Power.at(NodeSet::One),
             target: Some("follower"),
             outage_ms: Some(1),
@@ -268,7 +270,7 @@ mod tests {
             &[
                 restart,
                 Phase {
-                    name: SNAPSHOT,
+                    name: Name::checked(SNAPSHOT),
                     ..restart
                 },
             ],

@@ -256,7 +256,7 @@ impl<'a> Episodes<'a> {
     fn inject_action(&mut self) -> Handle {
         let actions = self.field.system.properties().actions;
         let action = actions.get(self.random.below(actions.len().max(1) as u64) as usize)?;
-        self.inject(&[FaultSpec::action(action.name)], now("any"))
+        self.inject(&[FaultSpec::action(&action.name)], now("any"))
     }
 
     /// Fires once the healthy nodes serve clients. The clients of a test suite are not visible, so traffic replaces them.

@@ -22,6 +22,7 @@ use crate::rerun::repro;
 use crate::shrink::target::Target;
 use crate::store::{new_entry, point_latest};
 use crate::utc::Utc;
+use splitbrain_runner::config::registry::Registry;
 
 /// The most runs that `--keep-going` keeps.
 const FINDINGS_MAX: usize = 50;
@@ -32,7 +33,7 @@ impl Search<'_> {
     /// Makes a run the result of the hunt. A write error cannot hide it.
     pub(super) fn keep(&mut self, results: RunResults, run: &Path, trial: &Trial) {
         let mut found = describe(&results, run, trial);
-        if let Err(failure) = adopt(&mut found, results, run, self.directory) {
+        if let Err(failure) = adopt(&mut found, results, run, self.directory, &self.field.registry) {
             self.status.print(&format!("error: {failure}"));
         }
         found
@@ -105,7 +106,9 @@ impl Search<'_> {
             return self.discard(run);
         }
         let directory = self.directory_of(trial);
-        if let Err(failure) = directory.and_then(|to| adopt(&mut finding.found, results, run, &to)) {
+        if let Err(failure) =
+            directory.and_then(|to| adopt(&mut finding.found, results, run, &to, &self.field.registry))
+        {
             self.status.print(&format!("error: {failure}"));
         }
         self.status
@@ -142,7 +145,7 @@ impl Search<'_> {
         let mut found = describe(&results, run, trial);
         if let Err(failure) = self
             .directory_of(trial)
-            .and_then(|to| adopt(&mut found, results, run, &to))
+            .and_then(|to| adopt(&mut found, results, run, &to, &self.field.registry))
         {
             self.status.print(&format!("error: {failure}"));
         }
@@ -207,17 +210,23 @@ fn describe(results: &RunResults, run: &Path, trial: &Trial) -> Found {
 }
 
 /// Moves a run to `directory`, and updates its files and `found` accordingly.
-fn adopt(found: &mut Found, mut results: RunResults, run: &Path, directory: &Path) -> Result<()> {
+fn adopt(
+    found: &mut Found,
+    mut results: RunResults,
+    run: &Path,
+    directory: &Path,
+    registry: &Registry,
+) -> Result<()> {
     move_run(run, directory)?;
     found.run = Some(directory.to_owned());
     found.again = repro(&directory.display().to_string());
     if let Some(store) = directory.parent().and_then(Path::parent) {
         point_latest(store, directory)?;
     }
-    let (run, test) = update_paths(directory, None)?;
+    let (run, test) = update_paths(directory, None, registry)?;
     results.command.clone_from(&test.command);
     store_results(&run, &results)?;
-    if let Err(failure) = redraw(&run, &results) {
+    if let Err(failure) = redraw(&run, &results, registry) {
         // The report can be regenerated from the stored results.
         output::note(&format!("error: {failure}"));
     }

@@ -12,6 +12,7 @@ use crate::hunt::strategy::{BURSTS, Method, Strategy};
 use crate::hunt::trial::Trial;
 use crate::hunt::{crash_points, throttle};
 use crate::workload::Random;
+use splitbrain_runner::config::registry::Registry;
 
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);
@@ -81,11 +82,7 @@ impl Search<'_> {
         self.first.get_or_insert(trial.seed);
         let store = self.directory.join(TRIED);
         fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
-        let first_node = self
-            .field
-            .system
-            .spec()
-            .map_or(1, splitbrain_systems::SystemSpec::first_node);
+        let first_node = self.field.system.spec().first_node();
         // With its defaults, `run` measures the failover time itself. A stated time would also change the faults of a repetition.
         let failover_time = match trial.strategy == DEFAULT_RUN {
             true => self.stated_failover_time,
@@ -177,7 +174,7 @@ impl Search<'_> {
         let yields = is_background || may_wait && self.field.untested.has_requests();
         let is_due = self.generator.has_begun() && !self.pacing.is_probing() && !yields;
         (is_due && std::mem::take(&mut self.needs_default_run)).then_some(())?;
-        self.generator.default_run(&self.field)
+        self.generator.default_run(&self.field, &self.field.registry)
     }
 
     /// A run for crash points. They need the system's time scale, and are not stretched afterwards.

@@ -32,6 +32,7 @@ use crate::output;
 use crate::shrink::is_lost_service;
 use crate::store::RunDirectory;
 use crate::test_file::Test;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
@@ -195,8 +196,8 @@ impl Search<'_> {
 
     /// Records what the nodes of a run were observed to do. A run without its files adds nothing.
     fn learn_events(&mut self, run: &Path, is_test: bool, faults: &[FaultRecord], files: &[FileEvent]) {
-        let Ok((test, run)) =
-            RunDirectory::open(run).and_then(|run| Ok((Test::read(&run.test_json())?, run)))
+        let Ok((test, run)) = RunDirectory::open(run)
+            .and_then(|run| Ok((splitbrain_runner::read_plan(&run, &self.field.registry)?, run)))
         else {
             return;
         };
@@ -211,8 +212,11 @@ impl Search<'_> {
         roles.retain(|it| matches!(it, NemesisEvent::Node { node, .. } if own.contains(node)));
         let lines = logs::timeline(&run, None, &[], std::iter::empty());
         let observations = observations(lines, &roles, (files, test.first_node()), faults);
-        self.events
-            .learn(&observations, &test.schedule, if is_test { faults } else { &[] });
+        self.events.learn(
+            &observations,
+            &test.faults.schedule,
+            if is_test { faults } else { &[] },
+        );
     }
 
     /// Keeps or removes a run. Returns whether it ends the hunt.

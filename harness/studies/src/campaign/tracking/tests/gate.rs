@@ -5,6 +5,7 @@ use splitbrain_reports::assessment::{Gap, Limit};
 use super::*;
 use crate::campaign::execution::tracker::hidden_gap;
 use crate::samples;
+use splitbrain_runner::config::registry::Registry;
 
 #[test]
 fn a_test_that_passed_on_the_previous_build_and_now_fails_is_news() {
@@ -120,7 +121,13 @@ fn the_bug_of_an_abandoned_night_is_new_on_the_next() {
 #[test]
 fn junit_names_are_the_same_every_night() {
     let names = |seed| {
-        let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), "2026-01-01", Some(seed)).unwrap();
+        let plan = Plan::make(
+            &CampaignFile::parse(CAMPAIGN).unwrap(),
+            "2026-01-01",
+            Some(seed),
+            &Registry::default(),
+        )
+        .unwrap();
         let night = Night {
             records: vec![None; plan.units.len()],
             plan,

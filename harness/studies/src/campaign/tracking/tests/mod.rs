@@ -23,6 +23,7 @@ use crate::campaign::storage::results::Night;
 use crate::campaign::synthetic;
 use crate::campaign::tracking::known_issues::KnownIssues;
 use crate::exit::Exit;
+use splitbrain_runner::config::registry::Registry;
 
 const CAMPAIGN: &str = "name = 'story'\n[[matrix]]\nsystems = ['raft']\nread-modes = ['log']\n\
                         nemeses = [['kill'], ['partition'], ['kill', 'partition']]\ntime-limit = '9s'";
@@ -58,10 +59,17 @@ impl Story {
     /// Begins a nightly run with this build. Without one, an earlier release runs it.
     fn night(&mut self, build: Option<&str>) -> &mut Self {
         let date = format!("2026-01-{:02}", self.nights.len() + 1);
-        let plan = Plan::make(&CampaignFile::parse(CAMPAIGN).unwrap(), &date, None).unwrap();
+        let plan = Plan::make(
+            &CampaignFile::parse(CAMPAIGN).unwrap(),
+            &date,
+            None,
+            &Registry::default(),
+        )
+        .unwrap();
         let pass = |unit| Some(synthetic::record(&plan, unit, RunVerdict::Pass, ""));
         let records = plan.units.iter().map(pass).collect();
-        let builds = build.map(|label| Event::Builds(Builds::identify(&plan, Some(label))));
+        let builds =
+            build.map(|label| Event::Builds(Builds::identify(&plan, Some(label), &Registry::default())));
         let events = builds
             .into_iter()
             .flat_map(|builds| [builds, Event::Tracking, Event::IdentityBySymptom]);

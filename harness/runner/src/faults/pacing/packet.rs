@@ -6,7 +6,6 @@ use std::time::Duration;
 use splitbrain_nemesis::conductor::{Held, Step};
 use splitbrain_nemesis::schedule::FaultKind;
 
-use crate::config::sequence::has_own_timing;
 use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 
@@ -14,9 +13,8 @@ use crate::config::time_scale::TimeScale;
 const WAIT: Duration = Duration::from_secs(15);
 
 /// Decides which steps wait for a packet.
-pub(super) struct TrafficWait {
-    /// `None` if the faults are not held.
-    limit: Option<Duration>,
+pub(super) struct PacketWait {
+    limit: Duration,
     /// The faults whose wait has ended.
     released: BTreeSet<u32>,
     /// The faults that are waiting or have waited.
@@ -27,16 +25,15 @@ pub(super) struct TrafficWait {
     timeouts: BTreeMap<FaultKind, usize>,
 }
 
-impl TrafficWait {
+impl PacketWait {
     pub(super) fn new(test: &Test, scale: &TimeScale) -> Self {
         let limit = WAIT.max(scale.failover_time.unwrap_or_default());
-        let limit = match test.has_derived_time_limit {
+        let limit = match test.load.has_derived_time_limit {
             true => limit,
-            false => limit.min(test.time_limit.0),
+            false => limit.min(test.load.time_limit.0),
         };
         Self {
-            // Maelstrom programs need not communicate, and bundled nodes always do.
-            limit: (!has_own_timing(test) && test.maelstrom().is_none() && !scale.is_base).then_some(limit),
+            limit,
             released: BTreeSet::new(),
             postponed: BTreeSet::new(),
             effective: BTreeSet::new(),
@@ -44,24 +41,12 @@ impl TrafficWait {
         }
     }
 
-    /// Whether a step must wait: the end of an idle fault, or the start of another that would outlast it and stop the traffic.
-    pub(super) fn postpones(&mut self, step: Step<'_>, now_ns: u64) -> bool {
-        let is_ending = |held: &&Held<'_>| match step.is_start {
-            true => held.event.stop_ms < step.fault.stop_ms && step.active.len() == 1,
-            false => held.event.id == step.fault.id,
-        };
-        let mut ending = step.active.iter().filter(is_ending);
-        ending.any(|held| self.awaits_packet(*held, step.is_idle, now_ns))
-    }
-
-    fn awaits_packet(&mut self, held: Held<'_>, is_idle: &dyn Fn(u32) -> bool, now_ns: u64) -> bool {
+    /// The wait `Packet`.
+    pub(super) fn awaits(&mut self, held: Held<'_>, is_idle: &dyn Fn(u32) -> bool, now_ns: u64) -> bool {
         let (id, kind) = (held.event.id, held.event.variant.kind());
-        let Some(limit) = self
-            .limit
-            .filter(|_| kind.strikes_the_network() && !self.released.contains(&id))
-        else {
+        if self.released.contains(&id) {
             return false;
-        };
+        }
         // Some links are never used, so waits in vain are limited. A type that has had no effect gets a second one.
         let timeouts = self.timeouts.entry(kind).or_default();
         if *timeouts > usize::from(!self.effective.contains(&kind)) {
@@ -72,7 +57,7 @@ impl TrafficWait {
             if self.postponed.contains(&id) {
                 self.timeouts.clear();
             }
-        } else if Duration::from_nanos(now_ns.saturating_sub(held.start_ns)) < limit {
+        } else if Duration::from_nanos(now_ns.saturating_sub(held.start_ns)) < self.limit {
             self.postponed.insert(id);
             return true;
         } else {
@@ -85,6 +70,7 @@ impl TrafficWait {
 
 #[cfg(test)]
 mod tests {
+    use crate::config::registry::Registry;
     use splitbrain_nemesis::schedule::Target;
     use splitbrain_nemesis::schedule::{FaultSpec, LossVariant, ScheduledFault};
 
@@ -93,10 +79,10 @@ mod tests {
     use crate::config::options::TestOptions;
 
     /// For how many seconds each fault is held, if its first packet comes after these.
-    fn waits(options: &str, packets_s: &[u64]) -> Vec<u64> {
-        let line = format!("splitbrain run --system etcd --nemesis loss {options}");
-        let test = configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let mut wait = TrafficWait::new(&test, &TimeScale::of(&test).unwrap());
+    fn waits(packets_s: &[u64]) -> Vec<u64> {
+        let line = "splitbrain run --system etcd --nemesis loss";
+        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let mut wait = PacketWait::new(&test, &TimeScale::of(&test).unwrap());
         let hold = |(id, packet_s): (u32, &u64)| {
             let fault = ScheduledFault {
                 id,
@@ -111,19 +97,9 @@ mod tests {
                 event: &fault,
                 nodes: &[],
                 start_ns: 0,
-                overtime: Duration::ZERO,
             };
-            let is_released = |second: &u64| {
-                let step = Step {
-                    fault: &fault,
-                    is_start: false,
-                    active: &[held],
-                    is_healed: false,
-                    waited: Duration::ZERO,
-                    is_idle: &|_| second < packet_s,
-                };
-                !wait.postpones(step, second * 1_000_000_000)
-            };
+            let is_released =
+                |second: &u64| !wait.awaits(held, &|_| second < packet_s, second * 1_000_000_000);
             (0..100).find(is_released).unwrap()
         };
         (0..).zip(packets_s).map(hold).collect()
@@ -131,9 +107,8 @@ mod tests {
 
     #[test]
     fn a_fault_lasts_until_its_first_packet_but_unused_links_delay_a_run_only_once() {
-        assert_eq!(waits("", &[5, 0, 3, 99, 99]), [5, 0, 3, 15, 0]);
-        assert_eq!(waits("", &[99, 99, 99]), [15, 15, 0]);
-        assert_eq!(waits("", &[99, 5, 3]), [15, 5, 3]);
-        assert_eq!(waits("--fault-time 1s", &[5]), [0]);
+        assert_eq!(waits(&[5, 0, 3, 99, 99]), [5, 0, 3, 15, 0]);
+        assert_eq!(waits(&[99, 99, 99]), [15, 15, 0]);
+        assert_eq!(waits(&[99, 5, 3]), [15, 5, 3]);
     }
 }

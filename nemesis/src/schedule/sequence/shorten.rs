@@ -1,0 +1,203 @@
+//! Fitting the first pass of a sequence into a time limit.
+//!
+//! The episodes that introduce a requested fault come first, then those with a new variant, then the others. All are shortened by
+//! one factor, and those that still do not fit are omitted.
+
+use std::collections::BTreeSet;
+
+use super::GAP_MS;
+use crate::schedule::{FaultKind, FaultSpec, Intervals, ScheduleError, ScheduledFault};
+
+/// The percentage to which episodes are shortened before one is omitted, unless that one is required.
+const PERCENT_MIN: u64 = 60;
+/// No interval between two steps is shortened below this, so that each fault can be confirmed.
+const INTERVAL_MIN_MS: u64 = 300;
+/// A longer interval is meant to outlast a timeout, and is not shortened.
+const INTERVAL_MAX_MS: u64 = 2_000;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Required,
+    NewVariant,
+    Repetition,
+}
+
+struct Episode<'a> {
+    faults: &'a [ScheduledFault],
+    rank: Rank,
+}
+
+fn shortened(ms: u64, percent: u64) -> u64 {
+    if ms > INTERVAL_MAX_MS {
+        ms
+    } else {
+        (ms * percent / 100).max(ms.min(INTERVAL_MIN_MS))
+    }
+}
+
+impl Episode<'_> {
+    /// Its faults from `start_ms` on, with shorter intervals between their steps.
+    fn at(&self, start_ms: u64, percent: u64) -> Vec<ScheduledFault> {
+        let times = BTreeSet::from_iter(self.faults.iter().flat_map(|it| [it.start_ms, it.stop_ms]));
+        let moved = |ms: u64| {
+            let intervals = times.iter().zip(times.range(..=ms).skip(1));
+            start_ms
+                + intervals
+                    .map(|(from, to)| shortened(to - from, percent))
+                    .sum::<u64>()
+        };
+        let fault = |fault: &ScheduledFault| ScheduledFault {
+            start_ms: moved(fault.start_ms),
+            stop_ms: moved(fault.stop_ms),
+            is_optional: self.rank != Rank::Required,
+            ..fault.clone()
+        };
+        self.faults.iter().map(fault).collect()
+    }
+}
+
+/// Splits a pass after each of the `sizes`, and orders its episodes by rank.
+fn ranked<'a>(
+    pass: &'a [ScheduledFault],
+    sizes: impl Iterator<Item = usize>,
+    named: &BTreeSet<FaultSpec>,
+) -> Vec<Episode<'a>> {
+    let (mut episodes, mut first) = (Vec::new(), 0);
+    for size in sizes {
+        let (earlier, faults) = pass[..size].split_at(first);
+        let rank = |fault: &ScheduledFault| {
+            let (variant, kind) = (fault.variant, fault.variant.kind());
+            let is_new = earlier.iter().all(|it| it.variant != variant);
+            // Each upgrade is that of another node, and each action is another one.
+            if kind == FaultKind::Upgrade
+                || is_new && named.contains(&variant)
+                || earlier.iter().all(|it| it.variant.kind() != kind)
+            {
+                Rank::Required
+            } else if is_new || kind == FaultKind::Action {
+                Rank::NewVariant
+            } else {
+                Rank::Repetition
+            }
+        };
+        let rank = faults.iter().map(rank).min().unwrap_or(Rank::Repetition);
+        episodes.push(Episode { faults, rank });
+        first = size;
+    }
+    episodes.sort_by_key(|episode| episode.rank);
+    episodes
+}
+
+/// The episodes in order from `head_ms` on, without those that would end after `end_ms`.
+fn packed(episodes: &[Episode<'_>], (head_ms, end_ms): (u64, u64), percent: u64) -> Vec<ScheduledFault> {
+    let (mut faults, mut now_ms) = (Vec::new(), head_ms);
+    for episode in episodes {
+        let moved = episode.at(now_ms, percent);
+        let stop_ms = moved.iter().map(|it| it.stop_ms).max().unwrap_or(now_ms);
+        if stop_ms <= end_ms {
+            faults.extend(moved);
+            now_ms = stop_ms + shortened(GAP_MS.0, percent);
+        }
+    }
+    faults
+}
+
+/// The faults of a `pass` that end by `end_ms`, in a load of `limit_ms`. `sizes` has the number of its faults after each episode,
+/// and `named` the variants that were requested by name.
+pub(super) fn fit(
+    pass: &[ScheduledFault],
+    sizes: impl Iterator<Item = usize>,
+    named: &BTreeSet<FaultSpec>,
+    (end_ms, limit_ms): (u64, u64),
+) -> Result<Vec<ScheduledFault>, ScheduleError> {
+    let (episodes, head_ms) = (
+        ranked(pass, sizes, named),
+        Intervals::for_time_limit(limit_ms).head_ms,
+    );
+    let required = episodes.partition_point(|it| it.rank == Rank::Required);
+    let fits = |episodes: &[Episode<'_>], percent| {
+        packed(episodes, (head_ms, end_ms), percent).len()
+            == episodes.iter().map(|it| it.faults.len()).sum::<usize>()
+    };
+    let is_enough = |percent: &u64| {
+        fits(
+            if *percent > PERCENT_MIN {
+                &episodes
+            } else {
+                &episodes[..required]
+            },
+            *percent,
+        )
+    };
+    let percent = (0..=100).rev().step_by(5).find(is_enough).unwrap_or(0);
+    let faults = packed(&episodes, (head_ms, end_ms), percent);
+    if !faults.is_empty() {
+        return Ok(faults);
+    }
+    let length = |episode: &Episode<'_>| episode.at(0, 0).iter().map(|it| it.stop_ms).max();
+    let (fault_ms, tail_ms) = (
+        episodes.iter().filter_map(length).min().unwrap_or(0),
+        Intervals::for_time_limit(limit_ms).tail_ms,
+    );
+    Err(ScheduleError::TooShort {
+        time_limit_ms: limit_ms,
+        needed_ms: head_ms + fault_ms + tail_ms,
+        head_ms,
+        fault_ms,
+        tail_ms,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::node::Node;
+    use crate::schedule::{FaultKind, Intervals, Schedule, ScheduleError, Sequence, Wait};
+
+    const KINDS: [FaultKind; 3] = [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause];
+
+    fn generate(seed: u64, limit_ms: u64) -> Result<Schedule, ScheduleError> {
+        let sequence = Sequence {
+            kinds: KINDS.to_vec(),
+            count: 5,
+            nodes: Node::range(5),
+            has_leader: true,
+            limit_ms: Some(limit_ms),
+            ..Sequence::default()
+        };
+        sequence.generate(seed, limit_ms - Intervals::for_time_limit(limit_ms).tail_ms)
+    }
+
+    #[test]
+    fn every_type_occurs_before_any_optional_fault_within_any_limit() {
+        for (seed, limit_ms) in (0..200).zip((4_000..).step_by(350)) {
+            let schedule = generate(seed, limit_ms).unwrap();
+            assert_eq!(schedule.validate(5), Ok(()));
+            assert!(schedule.end_ms() + 1_000 <= limit_ms, "{limit_ms}");
+            assert!(
+                schedule.events.is_sorted_by_key(|it| it.is_optional),
+                "{limit_ms}"
+            );
+            for kind in KINDS {
+                assert!(
+                    schedule
+                        .events
+                        .iter()
+                        .any(|it| it.variant.kind() == kind && !it.is_optional)
+                );
+            }
+            assert!(schedule.events.iter().all(|it| it.duration().as_millis() >= 300));
+        }
+    }
+
+    #[test]
+    fn a_shortened_episode_keeps_its_waits() {
+        let first = &generate(1, 4_000).unwrap().events[0];
+        assert!(first.removes_leader() && first.duration().as_millis() < 1_600);
+        assert!(first.inject_after.contains(&Wait::Recovery) && first.heal_after.contains(&Wait::Takeover));
+    }
+
+    #[test]
+    fn a_limit_without_room_for_an_episode_is_an_error() {
+        assert!(matches!(generate(1, 1_700), Err(ScheduleError::TooShort { .. })));
+    }
+}
