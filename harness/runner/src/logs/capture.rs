@@ -3,25 +3,30 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry as Slot;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write as _};
+use std::io::{self, BufWriter, PipeReader, PipeWriter, Write as _};
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, SyncSender};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use nix::poll::{PollFd, PollFlags, ppoll};
 use splitbrain_clock::real;
 use splitbrain_reports::event_log::Entry;
 
+use super::changes::Changes;
 use super::follower::{Follower, clean};
 use super::source;
 use crate::history::Clock;
 use crate::store::limits::{cut_middle, deallocate_middle};
 use crate::store::{LOGS, RunDirectory};
 
-/// The resolution of the times, on an idle machine.
+/// The least time between two reads, and so the resolution of the times of a busy log.
 const INTERVAL: Duration = Duration::from_millis(10);
 /// The same for files in a data directory, which may be on a FUSE disk.
 const DATA_INTERVAL: Duration = Duration::from_millis(50);
+/// How long client errors are collected for one write. They carry their own times.
+const ERRORS_INTERVAL: Duration = Duration::from_millis(100);
 /// A thread rests this many times as long as it worked, so that a flood takes at most a fifth of one CPU.
 const REST_FACTOR: u32 = 4;
 /// Client errors beyond this many are dropped until the thread has caught up.
@@ -31,20 +36,22 @@ const COMMAND_LOGS: [&str; 4] = ["actions", "after-start", "clients", "commands"
 
 /// Where clients report their errors, without waiting.
 #[derive(Clone, Debug)]
-pub(crate) struct ClientErrors(SyncSender<Entry>);
+pub(crate) struct ClientErrors(SyncSender<Option<Entry>>);
 
 impl ClientErrors {
     pub(crate) fn report(&self, time_ns: u64, node: Option<&str>, key: Option<u64>, text: String) {
         let mut entry = Entry::new(time_ns, node, source::CLIENT, text);
         entry.key = key.map(|key| key.to_string());
-        let _ = self.0.try_send(entry);
+        let _ = self.0.try_send(Some(entry));
     }
 }
 
 /// A capture in progress.
 pub(crate) struct Capture {
     pub(crate) errors: ClientErrors,
-    threads: Vec<(Sender<()>, JoinHandle<io::Result<()>>)>,
+    /// The threads end once this pipe is readable.
+    stop: PipeWriter,
+    threads: Vec<JoinHandle<io::Result<()>>>,
 }
 
 impl Capture {
@@ -79,39 +86,53 @@ impl Capture {
                 path.clone(),
             )
         });
-        let (errors, received) = mpsc::sync_channel(ERRORS_QUEUED_MAX);
+        let copies = || Copies {
+            dir: run.event_logs(),
+            limit,
+            files: BTreeMap::new(),
+        };
+        let (stopped, stop) = io::pipe()?;
         let mut threads = Vec::new();
+        let thread = || thread::Builder::new().name("logs".to_owned());
         // A fault can block the reader of a data directory, which must not delay the other logs.
-        for (followers, errors, interval) in [
-            (output, Some(received), real(INTERVAL)),
-            (named.collect(), None, real(DATA_INTERVAL)),
+        for (followers, is_named, interval) in [
+            (output, false, real(INTERVAL)),
+            (named.collect(), true, real(DATA_INTERVAL)),
         ] {
             if followers.is_empty() {
                 continue;
             }
             let mut copier = Copier {
+                changes: Changes::new(followers.len()),
                 followers,
-                errors,
-                copies: Copies {
-                    dir: run.event_logs(),
-                    limit,
-                    files: BTreeMap::new(),
-                },
+                copies: copies(),
             };
-            let (stop, stopped) = mpsc::channel();
-            let thread = thread::Builder::new().name("logs".to_owned());
-            threads.push((stop, thread.spawn(move || copier.run(clock, interval, &stopped))?));
+            let stopped = stopped.try_clone()?;
+            threads.push(thread().spawn(move || {
+                copier.run(clock, interval, &stopped)?;
+                match is_named && copier.copies.files.is_empty() {
+                    true => Err(io::Error::other(
+                        "no file that `logs` names has a line; give paths relative to the data directory",
+                    )),
+                    false => Ok(()),
+                }
+            })?);
         }
+        let ((errors, received), copies) = (mpsc::sync_channel(ERRORS_QUEUED_MAX), copies());
+        threads.push(thread().spawn(move || copy_errors(&received, copies, &stopped))?);
         Ok(Self {
             errors: ClientErrors(errors),
+            stop,
             threads,
         })
     }
 
     /// Copies the remaining lines. The nodes must have exited, and their disks must still be mounted.
-    pub(crate) fn finish(self) -> io::Result<()> {
-        let results = self.threads.into_iter().map(|(stop, thread)| {
-            drop(stop);
+    pub(crate) fn finish(mut self) -> io::Result<()> {
+        // These fail only if the threads have ended with errors of their own.
+        let _ = self.stop.write(&[0]);
+        let _ = self.errors.0.send(None);
+        let results = self.threads.into_iter().map(|thread| {
             thread
                 .join()
                 .unwrap_or_else(|_| Err(io::Error::other("a thread panicked")))
@@ -120,49 +141,72 @@ impl Capture {
     }
 }
 
+/// Waits until the capture is stopped, `other` is readable, or the timeout expires. Returns whether it is stopped.
+fn wait(stopped: &PipeReader, other: Option<BorrowedFd<'_>>, timeout: Option<Duration>) -> bool {
+    let all = [stopped.as_fd()].into_iter().chain(other);
+    let mut fds = Vec::from_iter(all.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
+    // After an interruption, the caller only reads early.
+    ppoll(&mut fds, timeout.map(Into::into), None).is_ok() && fds[0].any() == Some(true)
+}
+
+/// Copies the errors of clients until it receives `None`.
+fn copy_errors(
+    received: &Receiver<Option<Entry>>,
+    mut copies: Copies,
+    stopped: &PipeReader,
+) -> io::Result<()> {
+    while let Ok(Some(first)) = received.recv() {
+        wait(stopped, None, Some(real(ERRORS_INTERVAL)));
+        for error in [Some(first)]
+            .into_iter()
+            .chain(received.try_iter().take(ERRORS_QUEUED_MAX))
+        {
+            let Some(error) = error else {
+                return copies.flush(true);
+            };
+            let mut line = Entry::new(error.time, None, "", clean(error.text.as_bytes()));
+            line.key.clone_from(&error.key);
+            copies.write(&error, line)?;
+        }
+        copies.flush(false)?;
+    }
+    copies.flush(true)
+}
+
 struct Copier {
     /// Each with the node and the source of its lines.
     followers: Vec<(Entry, Follower)>,
-    errors: Option<Receiver<Entry>>,
+    changes: Changes,
     copies: Copies,
 }
 
 impl Copier {
-    fn run(&mut self, clock: Clock, interval: Duration, stopped: &Receiver<()>) -> io::Result<()> {
-        let mut rest = interval;
+    fn run(&mut self, clock: Clock, interval: Duration, stopped: &PipeReader) -> io::Result<()> {
         loop {
-            let is_last = stopped.recv_timeout(rest) != Err(RecvTimeoutError::Timeout);
-            let (began, mut result) = (Instant::now(), Ok(()));
-            for (origin, follower) in &mut self.followers {
+            let began = Instant::now();
+            self.copy(clock, false)?;
+            let rest = interval.max(began.elapsed().min(10 * interval) * REST_FACTOR);
+            let is_behind = self.followers.iter().any(|(_, follower)| follower.is_behind());
+            let changes = self.changes.descriptor().filter(|_| !is_behind);
+            if wait(stopped, None, Some(rest)) || changes.is_some() && wait(stopped, changes, None) {
+                return self.copy(clock, true);
+            }
+        }
+    }
+
+    fn copy(&mut self, clock: Clock, is_last: bool) -> io::Result<()> {
+        self.changes.collect();
+        let mut result = Ok(());
+        for (log, (origin, follower)) in self.followers.iter_mut().enumerate() {
+            if is_last || self.changes.take(log, follower.pattern()) || follower.is_behind() {
                 follower.poll(clock.now_ns(), is_last, &mut |time, text| {
                     if result.is_ok() {
                         result = self.copies.write(origin, Entry::new(time, None, "", text));
                     }
                 });
             }
-            result?;
-            for error in self
-                .errors
-                .iter()
-                .flat_map(|errors| errors.try_iter().take(ERRORS_QUEUED_MAX))
-            {
-                let mut line = Entry::new(error.time, None, "", clean(error.text.as_bytes()));
-                line.key.clone_from(&error.key);
-                self.copies.write(&error, line)?;
-            }
-            self.copies.flush(is_last)?;
-            if is_last {
-                let is_empty = self.errors.is_none() && self.copies.files.is_empty();
-                let problem =
-                    "no file that `logs` names has a line; give paths relative to the data directory";
-                return if is_empty {
-                    Err(io::Error::other(problem))
-                } else {
-                    Ok(())
-                };
-            }
-            rest = interval.max(began.elapsed().min(10 * interval) * REST_FACTOR);
         }
+        result.and_then(|()| self.copies.flush(is_last))
     }
 }
 

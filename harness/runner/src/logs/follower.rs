@@ -27,6 +27,8 @@ pub(super) struct Follower {
     /// If more than this many bytes are unread, the older half is skipped.
     backlog_max: u64,
     inputs: Vec<Input>,
+    /// Whether the last poll could not open or read a file.
+    has_failed: bool,
 }
 
 impl Follower {
@@ -35,16 +37,21 @@ impl Follower {
             pattern,
             backlog_max,
             inputs: Vec::new(),
+            has_failed: false,
         }
     }
 
     /// Passes on the new lines. With `is_last`, those are all that remain.
     pub(super) fn poll(&mut self, now_ns: u64, is_last: bool, sink: Sink<'_>) {
         let found = self.matches();
+        self.has_failed = false;
         for (path, metadata) in &found {
             match self.inputs.iter_mut().find(|input| input.inode == metadata.ino()) {
                 Some(input) => input.path.clone_from(path),
-                None => self.inputs.extend(Input::open(path, metadata.ino()).ok()),
+                None => match Input::open(path, metadata.ino()) {
+                    Ok(input) => self.inputs.push(input),
+                    Err(_) => self.has_failed = true,
+                },
             }
         }
         self.inputs.retain_mut(|input| {
@@ -52,10 +59,10 @@ impl Follower {
             let is_gone = !found.iter().any(|(_, metadata)| metadata.ino() == input.inode)
                 && (found.iter().any(|(path, _)| *path == input.path)
                     || input.path.try_exists().is_ok_and(|exists| !exists));
+            let polled = input.poll(now_ns, is_last || is_gone, self.backlog_max, sink);
+            self.has_failed |= polled.is_err();
             // A power failure invalidates open files.
-            if input
-                .poll(now_ns, is_last || is_gone, self.backlog_max, sink)
-                .is_err()
+            if polled.is_err()
                 && let Ok(file) = open(&input.path)
             {
                 input.file = file;
@@ -64,32 +71,48 @@ impl Follower {
         });
     }
 
+    pub(super) fn pattern(&self) -> &Path {
+        &self.pattern
+    }
+
+    /// Whether a poll may pass on lines even if no file changes.
+    pub(super) fn is_behind(&self) -> bool {
+        let is_behind = |input: &Input| !input.marks.is_empty() || !input.line.is_empty();
+        self.has_failed || self.inputs.iter().any(is_behind)
+    }
+
     fn matches(&self) -> Vec<(PathBuf, Metadata)> {
-        let name = self.pattern.file_name().unwrap_or_default().to_string_lossy();
-        let mut paths = match name.split_once('*') {
-            None => vec![self.pattern.clone()],
-            Some((prefix, suffix)) => {
-                let entries = fs::read_dir(self.pattern.parent().unwrap_or(&self.pattern));
-                let is_match = |name: &str| {
-                    name.strip_prefix(prefix)
-                        .is_some_and(|rest| rest.ends_with(suffix))
-                };
-                let entries = entries.into_iter().flatten().flatten();
-                entries
-                    .filter(|it| is_match(&it.file_name().to_string_lossy()))
-                    .map(|it| it.path())
-                    .collect()
-            }
-        };
-        paths.sort();
         let with_metadata = |path: PathBuf| {
             fs::metadata(&path)
                 .ok()
                 .filter(Metadata::is_file)
                 .map(|metadata| (path, metadata))
         };
-        paths.into_iter().filter_map(with_metadata).collect()
+        paths(&self.pattern)
+            .into_iter()
+            .filter_map(with_metadata)
+            .collect()
     }
+}
+
+/// The paths that match a pattern, in order. A pattern without `*` matches itself, even if no such file exists.
+pub(super) fn paths(pattern: &Path) -> Vec<PathBuf> {
+    let name = pattern.file_name().unwrap_or_default().to_string_lossy();
+    let Some((prefix, suffix)) = name.split_once('*') else {
+        return vec![pattern.to_owned()];
+    };
+    let is_match = |name: &str| {
+        name.strip_prefix(prefix)
+            .is_some_and(|rest| rest.ends_with(suffix))
+    };
+    let entries = fs::read_dir(pattern.parent().unwrap_or(pattern));
+    let entries = entries.into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries
+        .filter(|it| is_match(&it.file_name().to_string_lossy()))
+        .map(|it| it.path())
+        .collect();
+    paths.sort();
+    paths
 }
 
 fn open(path: &Path) -> io::Result<File> {
@@ -243,6 +266,7 @@ mod tests {
         assert!(poll(&mut follower, 1, false).is_empty());
         append(&path, b"\x1b[31mred\x1b[0m\x1b]0;title\x07\r\n\xff\0<b>\n\nha");
         assert_eq!(poll(&mut follower, 2, false), ["2 red", "2 \u{fffd}<b>"]);
+        assert!(follower.is_behind(), "the last line is unfinished");
         append(&path, format!("lf\n{}\nend", "é".repeat(100_000)).as_bytes());
         let lines = poll(&mut follower, 3, true);
         assert_eq!([&lines[0], &lines[2]], ["3 half", "3 end"]);
@@ -274,11 +298,13 @@ mod tests {
         let line = "x".repeat(1023) + "\n";
         append(&path, line.repeat(300).as_bytes());
         assert_eq!(poll(&mut follower, 1, false).len(), 256);
+        assert!(follower.is_behind());
         assert!(
             poll(&mut follower, 2, false)
                 .iter()
                 .all(|line| line.starts_with("1 x"))
         );
+        assert!(!follower.is_behind());
         append(&path, line.repeat(2048).as_bytes());
         let lines = poll(&mut follower, 3, true);
         assert_eq!(

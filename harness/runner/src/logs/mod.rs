@@ -4,6 +4,7 @@
 //! line with its time to `logs/NODE/SOURCE.jsonl`. Readers merge these files as streams.
 
 pub(crate) mod capture;
+mod changes;
 pub(crate) mod excerpt;
 mod follower;
 pub(crate) mod merge;
