@@ -13,6 +13,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ use splitbrain_systems::{Task, state_dir};
 
 use super::nodes::Cluster;
 use super::readiness::{CommandOf, cannot_start};
-use super::{fifo, sdk};
+use super::{fifo, sdk, supervisor};
 
 /// The state directory of a task's node, or of the clients' side.
 pub(crate) fn state_of(node: Option<u16>) -> PathBuf {
@@ -124,6 +125,7 @@ impl Execution {
         let place = match supervisor.flatten() {
             Some((node, pid)) => {
                 write_atomically(&base.with_extension(pid.to_string()), &serde_json::to_vec(task)?)?;
+                supervisor::wake(&state);
                 Place::Node(node, pid)
             }
             None => {
@@ -174,7 +176,15 @@ impl Execution {
                 }
             }),
             Place::Clients(Err(_)) => Ok(()),
-            Place::Node(..) => fs::write(self.base.with_extension("cancel"), ""),
+            Place::Node(..) => {
+                fs::write(self.base.with_extension("cancel"), "").map(|()| self.wake_supervisor())
+            }
+        }
+    }
+
+    fn wake_supervisor(&self) {
+        if let Place::Node(node, _) = self.place {
+            supervisor::wake(&state_of(Some(node.0)));
         }
     }
 }
@@ -188,6 +198,7 @@ impl Drop for Execution {
         for extension in ["log", "pipe", "status", "cancel"] {
             let _ = fs::remove_file(self.base.with_extension(extension));
         }
+        self.wake_supervisor();
     }
 }
 
@@ -202,6 +213,21 @@ pub(super) struct Server {
 }
 
 impl Server {
+    /// The pipes with the output of commands.
+    pub(super) fn pipes(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        self.outputs.iter().map(|(pipe, _)| pipe.as_fd())
+    }
+
+    /// Copies that output to the logs, without waiting.
+    pub(super) fn relay_output(&mut self) {
+        self.outputs.retain(|(pipe, log)| fifo::drain(pipe, log));
+    }
+
+    /// Whether a killed command may have left processes to reap.
+    pub(super) fn is_reaping(&self) -> bool {
+        !self.killed.is_empty()
+    }
+
     /// Starts, kills and reports commands. `is_stopping` returns whether a fault is stopping the node, which may have killed them.
     pub(super) fn serve(
         &mut self,
@@ -238,7 +264,6 @@ impl Server {
         }
         self.killed
             .retain(|group| waitpid(*group, Some(WaitPidFlag::WNOHANG)).is_ok());
-        self.outputs.retain(|(pipe, log)| fifo::drain(pipe, log));
         for (base, mut child) in std::mem::take(&mut self.running) {
             match child.try_wait()? {
                 Some(_) if is_stopping() => {}

@@ -45,6 +45,11 @@ impl Attempt {
         }
     }
 
+    /// When it will have succeeded, unless it is not ready yet.
+    pub(super) fn stable_at(&self) -> Option<Instant> {
+        self.probe.is_none().then(|| self.began + STABLE_AFTER)
+    }
+
     /// Why the process with this name has not recovered, if that is so.
     pub(super) fn problem(&self, name: &str) -> Option<String> {
         let lacking = match &self.probe {

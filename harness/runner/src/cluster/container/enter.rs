@@ -3,18 +3,16 @@
 use std::ffi::CString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, BorrowedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown, symlink};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{SigHandler, Signal, signal};
 use nix::sys::stat::{Mode, umask};
@@ -434,25 +432,19 @@ impl Entered {
         Ok(())
     }
 
-    /// Copies the container's output to the node's logs for some time, and at least until the pipes were read once.
-    pub(in crate::cluster) fn relay_output(&self, time: Duration) {
+    /// The pipes with the container's output.
+    pub(in crate::cluster) fn pipes(&self) -> [BorrowedFd<'_>; 2] {
+        self.pipes.each_ref().map(|(reader, _)| reader.as_fd())
+    }
+
+    /// Copies that output to the node's logs, without waiting.
+    pub(in crate::cluster) fn relay_output(&self) {
         // A read of the size of a pipe empties it.
-        let (deadline, mut buffer) = (Instant::now() + time, [0; 1 << 16]);
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let mut fds = self
-                .pipes
-                .each_ref()
-                .map(|(reader, _)| PollFd::new(reader.as_fd(), PollFlags::POLLIN));
-            let _ = poll(&mut fds, PollTimeout::try_from(left).unwrap_or(PollTimeout::ZERO));
-            let logs: [&mut dyn io::Write; 2] = [&mut io::stdout(), &mut io::stderr()];
-            for ((fd, (reader, _)), log) in fds.iter().zip(&self.pipes).zip(logs) {
-                if let Some(Ok(length)) = (fd.any() == Some(true)).then(|| (&*reader).read(&mut buffer)) {
-                    let _ = log.write_all(&buffer[..length]).and_then(|()| log.flush());
-                }
-            }
-            if left.as_millis() == 0 {
-                return;
+        let mut buffer = [0; 1 << 16];
+        let logs: [&mut dyn io::Write; 2] = [&mut io::stdout(), &mut io::stderr()];
+        for ((reader, _), log) in self.pipes.iter().zip(logs) {
+            if let Ok(length) = (&*reader).read(&mut buffer) {
+                let _ = log.write_all(&buffer[..length]).and_then(|()| log.flush());
             }
         }
     }

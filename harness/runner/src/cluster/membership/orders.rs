@@ -13,12 +13,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, syncfs};
 use serde::{Deserialize, Serialize};
-use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
 use splitbrain_systems::state_dir;
 
 use crate::cluster::exec::write_atomically;
-use crate::cluster::supervisor::{self, Exited, POLL, REPEAT_DELAY};
+use crate::cluster::supervisor::{self, Exited, REPEAT_DELAY, Wakeup};
 use crate::cluster::{isolation, restarts};
 
 const ORDER: &str = "order.json";
@@ -52,7 +51,9 @@ pub(in crate::cluster) struct Order {
 
 impl Order {
     pub(in crate::cluster) fn write(self, state: &Path) -> io::Result<()> {
-        write_atomically(&state.join(ORDER), &serde_json::to_vec(&self)?)
+        write_atomically(&state.join(ORDER), &serde_json::to_vec(&self)?)?;
+        supervisor::wake(state);
+        Ok(())
     }
 
     fn read(state: &Path) -> io::Result<Self> {
@@ -90,7 +91,7 @@ pub(in crate::cluster) fn must_stop(state: &Path, generation: u32) -> io::Result
 }
 
 /// Follows the orders until the server crashes or the supervisor is terminated.
-pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
+pub(in crate::cluster) fn follow(state: &Path, wakeup: &Wakeup) -> io::Result<Exited> {
     // A daemon of the server must stop with it.
     prctl::set_child_subreaper(true)?;
     let plan = supervisor::read_plan(state, 0)?;
@@ -102,7 +103,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
             restarts::publish(state, None)?;
             supervisor::reset(state, "")?;
             while !supervisor::is_terminating() && Order::read(state)? == order {
-                thread::sleep(real(POLL));
+                wakeup.wait(None, &[]);
             }
             continue;
         }
@@ -111,7 +112,7 @@ pub(in crate::cluster) fn follow(state: &Path) -> io::Result<Exited> {
             erase(&plan.data)?;
             write_atomically(&state.join(GENERATION), order.generation.to_string().as_bytes())?;
         }
-        let exited = supervisor::execute(state, Some(order.generation))?;
+        let exited = supervisor::execute(state, Some(order.generation), wakeup)?;
         let now = Order::read(state)?;
         let phase = if now.generation == order.generation {
             now.phase

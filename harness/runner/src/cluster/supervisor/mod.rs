@@ -6,6 +6,7 @@
 mod process_orders;
 mod set_up;
 mod state;
+mod wakeup;
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -14,8 +15,6 @@ use std::io;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::libc;
@@ -37,24 +36,21 @@ pub(super) use state::{
     UPGRADED, completed_since, note, prepare, prepare_later, read_plan, recheck, replace_disk, reset,
 };
 pub(crate) use state::{has_completed, notes, pending, template_files, unhealthy};
+pub(super) use wakeup::{Wakeup, is_terminating, wake};
 
+/// The interval of the checks that no event announces, such as whether a port is open.
 pub(super) const POLL: Duration = Duration::from_millis(25);
 /// The pause before a process is restarted or a command is repeated.
 pub(crate) const REPEAT_DELAY: Duration = Duration::from_millis(500);
-static IS_TERMINATING: AtomicBool = AtomicBool::new(false);
 
 /// Supervises the node whose state is in `dir`.
 pub fn supervise(dir: &Path) -> ExitCode {
-    extern "C" fn note_termination(_: libc::c_int) {
-        IS_TERMINATING.store(true, Ordering::Relaxed);
-    }
-    // SAFETY: the handler only stores to an atomic.
-    let handled = unsafe { signal(Signal::SIGTERM, SigHandler::Handler(note_termination)) };
-    let supervised = handled
-        .map_err(io::Error::from)
-        .and_then(|_| match orders::exist(dir) {
-            true => orders::follow(dir),
-            false => execute(dir, None),
+    let supervised = Wakeup::create(dir)
+        .and_then(Wakeup::handle_signals)
+        .map_err(set_up::failed("create the pipe for requests to the supervisor"))
+        .and_then(|wakeup| match orders::exist(dir) {
+            true => orders::follow(dir, wakeup),
+            false => execute(dir, None, wakeup),
         });
     match supervised {
         Ok(None) => ExitCode::SUCCESS,
@@ -68,10 +64,12 @@ pub fn supervise(dir: &Path) -> ExitCode {
 }
 
 /// Executes the node's plan. A node that can join and leave has a `generation`, and is in its namespaces already.
-pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited> {
+pub(super) fn execute(dir: &Path, generation: Option<u32>, wakeup: &Wakeup) -> io::Result<Exited> {
     let mut supervisor = Supervisor {
         plan: &read_plan(dir, generation.unwrap_or(0))?,
         dir,
+        wakeup,
+        server: exec::Server::default(),
         generation,
         running: Vec::new(),
         attempts: BTreeMap::new(),
@@ -86,7 +84,7 @@ pub(super) fn execute(dir: &Path, generation: Option<u32>) -> io::Result<Exited>
     };
     let ended = supervisor.run();
     // The last lines explain a crash.
-    supervisor.pause(Duration::ZERO);
+    supervisor.relay_output();
     ended
 }
 
@@ -108,6 +106,8 @@ pub(super) type Exited = Option<(String, ExitStatus)>;
 struct Supervisor<'a> {
     plan: &'a NodePlan,
     dir: &'a Path,
+    wakeup: &'a Wakeup,
+    server: exec::Server,
     generation: Option<u32>,
     /// Each process by its index in the plan, and since when it is due to be restarted.
     running: Vec<(usize, Child, Option<Instant>)>,
@@ -131,10 +131,6 @@ struct Supervisor<'a> {
 
 fn memory_limit() -> libc::rlim_t {
     getrlimit(Resource::RLIMIT_DATA).map_or(libc::RLIM_INFINITY, |(soft, _)| soft)
-}
-
-pub(super) fn is_terminating() -> bool {
-    IS_TERMINATING.load(Ordering::Relaxed)
 }
 
 impl Supervisor<'_> {
@@ -180,6 +176,7 @@ impl Supervisor<'_> {
                     exec::write_atomically(&self.dir.join(UNHEALTHY), reason.as_bytes())?;
                 }
                 self.wait_for(&format!("the process `{}` to be ready: {check}", task.name))?;
+                self.wait(Some(Instant::now() + real(POLL)));
                 if let Some(exited) = self.poll()? {
                     return Ok(exited);
                 }
@@ -188,18 +185,20 @@ impl Supervisor<'_> {
         let mut published = self.check_attempts()?;
         restarts::publish(self.dir, published.as_ref())?;
         self.wait_for("")?;
-        let mut server = exec::Server::default();
         loop {
+            if let Some(exited) = self.poll()? {
+                return Ok(exited);
+            }
             let problem = self.check_attempts()?;
             if problem != published {
                 restarts::publish(self.dir, problem.as_ref())?;
                 published = problem;
             }
             self.recheck()?;
+            let mut server = std::mem::take(&mut self.server);
             server.serve(self.dir, &|task, words| self.command(task, words), is_terminating)?;
-            if let Some(exited) = self.poll()? {
-                return Ok(exited);
-            }
+            self.server = server;
+            self.wait(self.next_check());
         }
     }
 
@@ -287,7 +286,7 @@ impl Supervisor<'_> {
 
     /// Reports an exit that does not end the node to the harness, which decides whether it is a crash.
     fn report_exit(&self, index: usize, pid: u32, status: ExitStatus) -> io::Result<()> {
-        self.pause(Duration::ZERO);
+        self.relay_output();
         let exit = SupervisedExit {
             name: self.plan.processes[index].name.clone(),
             pid,
@@ -331,16 +330,42 @@ impl Supervisor<'_> {
             })
     }
 
-    fn pause(&self, time: Duration) {
-        match &self.container {
-            Some(container) => container.relay_output(time),
-            None => thread::sleep(time),
+    fn relay_output(&self) {
+        self.container.iter().for_each(Entered::relay_output);
+    }
+
+    /// Copies output until a child exits, a signal or a request arrives, or the deadline passes.
+    fn wait(&mut self, deadline: Option<Instant>) {
+        loop {
+            let of_container = self.container.iter().flat_map(Entered::pipes);
+            let pipes = Vec::from_iter(of_container.chain(self.server.pipes()));
+            let is_over = self.wakeup.wait(deadline, &pipes);
+            self.relay_output();
+            self.server.relay_output();
+            if is_over {
+                return;
+            }
         }
     }
 
-    /// Waits for one polling interval. Returns the node's exit, if it must exit.
+    /// When it must check something that no event announces, if at all.
+    fn next_check(&self) -> Option<Instant> {
+        let soon = Instant::now() + real(POLL);
+        let is_busy = |(index, _, due): &(usize, Child, Option<Instant>)| {
+            due.is_some() || self.followed.is_busy(*index)
+        };
+        match self.rechecks.is_some() || self.server.is_reaping() || self.running.iter().any(is_busy) {
+            true => Some(soon),
+            false => self
+                .attempts
+                .values()
+                .map(|it| it.stable_at().unwrap_or(soon))
+                .min(),
+        }
+    }
+
+    /// Handles the orders, and the exits of its processes. Returns the node's exit, if it must exit.
     fn poll(&mut self) -> io::Result<Option<Exited>> {
-        self.pause(real(POLL));
         if let Some(generation) = self.generation
             && orders::must_stop(self.dir, generation)?
         {

@@ -22,7 +22,7 @@ use crate::cluster::{descendants, exec};
 /// The orders and the confirmations, each by the index of its process, and with the serial number of the order.
 const ORDERS: &str = "process-orders";
 const CONFIRMATIONS: &str = "process-states";
-/// How long the harness waits for a confirmation. It takes one polling interval, except on an overloaded host.
+/// How long the harness waits for a confirmation. It takes at most one polling interval, except on an overloaded host.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 type ByProcess<T> = BTreeMap<usize, (u64, T)>;
@@ -41,6 +41,7 @@ pub(crate) fn give(dir: &Path, indexes: &[usize], order: ProcessOrder) -> Respon
     let json = serde_json::to_vec(&orders).expect("orders are plain data");
     exec::write_atomically(&dir.join(ORDERS), &json)
         .map_err(|error| format!("cannot send the request to its supervisor: {error}"))?;
+    super::wake(dir);
     let deadline = Instant::now() + real(TIMEOUT);
     while Instant::now() < deadline {
         let mut states: ByProcess<String> = read(&dir.join(CONFIRMATIONS));
@@ -63,6 +64,14 @@ pub(super) struct Followed {
     /// The processes that it has killed or paused.
     active: BTreeMap<usize, ProcessOrder>,
     states: ByProcess<String>,
+}
+
+impl Followed {
+    /// Whether an order for this process is unconfirmed, or must be repeated for descendants that appear later.
+    pub(super) fn is_busy(&self, index: usize) -> bool {
+        let ordered = self.orders.get(&index).map(|(serial, _)| serial);
+        ordered != self.states.get(&index).map(|(serial, _)| serial) || self.active.contains_key(&index)
+    }
 }
 
 impl Supervisor<'_> {
@@ -123,5 +132,22 @@ impl Supervisor<'_> {
             )?;
         }
         Ok(self.followed.active.get(&index) == Some(&ProcessOrder::Kill))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_is_polled_until_its_order_is_confirmed_and_while_a_fault_lasts() {
+        let mut followed = Followed::default();
+        followed.orders.insert(0, (1, ProcessOrder::Run));
+        followed.states.insert(0, (0, String::new()));
+        assert!(followed.is_busy(0) && !followed.is_busy(1));
+        followed.states.insert(0, (1, String::new()));
+        assert!(!followed.is_busy(0));
+        followed.active.insert(0, ProcessOrder::Pause);
+        assert!(followed.is_busy(0));
     }
 }

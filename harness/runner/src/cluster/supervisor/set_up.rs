@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::thread;
+use std::time::Instant;
 
 use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
@@ -70,13 +71,17 @@ impl Supervisor<'_> {
             self.wait_for(&format!("the set-up command `{}`", shown.unwrap_or_default()))?;
             loop {
                 let mut child = self.spawn(task, None)?;
-                while self.container.is_some() && child.try_wait()?.is_none() {
-                    self.pause(real(POLL));
+                while child.try_wait()?.is_none() {
+                    self.wait(None);
                 }
-                let status = child.wait()?;
+                let (status, repeat_at) = (child.wait()?, Instant::now() + REPEAT_DELAY);
                 match (status.success(), task.repeats) {
                     (true, _) => break,
-                    (false, true) => self.pause(REPEAT_DELAY),
+                    (false, true) => {
+                        while Instant::now() < repeat_at {
+                            self.wait(Some(repeat_at));
+                        }
+                    }
                     (false, false) => return Ok(Some((task.name.clone(), status))),
                 }
             }
@@ -88,7 +93,7 @@ impl Supervisor<'_> {
     }
 }
 
-fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
+pub(super) fn failed(what: &str) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::other(format!("cannot {what}: {error}"))
 }
 

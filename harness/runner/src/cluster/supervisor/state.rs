@@ -82,7 +82,9 @@ pub(in crate::cluster) fn replace_disk(dir: &Path) -> io::Result<()> {
 
 /// Makes a node [pending] until its readiness checks succeed again.
 pub(in crate::cluster) fn recheck(node: NodeId) -> io::Result<()> {
-    fs::write(state_dir(node).join(RECHECK), "")
+    fs::write(state_dir(node).join(RECHECK), "")?;
+    super::wake(&state_dir(node));
+    Ok(())
 }
 
 /// Adds a note to the results of the run.
