@@ -46,6 +46,8 @@ pub(crate) struct View {
     /// Whether the system has a leader. Without one, a status shows only that the node responds.
     pub(crate) has_leader: bool,
     leader_seen: Notify,
+    /// Notified when [`responding_leaders`](Self::responding_leaders) changes.
+    pub(crate) leaders_changed: Notify,
     /// The last leader change: when it was observed, the new leader, and its term.
     pub(crate) elected: Mutex<Option<(Instant, String, u64)>>,
     /// Whether no node responded just before the first fault was injected, or at the end of a run without
@@ -169,6 +171,7 @@ impl View {
             nodes: Mutex::new(nodes),
             has_leader,
             leader_seen: Notify::new(),
+            leaders_changed: Notify::new(),
             elected: Mutex::new(None),
             fell_silent: AtomicBool::new(false),
             closely: AtomicBool::new(false),
@@ -369,6 +372,11 @@ impl View {
             _ => false,
         };
         view.in_doubt_ms = view.in_doubt_ms.max(status.and_then(|status| status.in_doubt_ms));
+        let led_term =
+            |status: Option<NodeStatus>| status.filter(|it| it.role == Role::Leader).map(|it| it.term);
+        if led_term(view.last_status.map(|(before, _)| before)) != led_term(status) {
+            self.leaders_changed.notify_waiters();
+        }
         view.last_status = status.map(|status| (status, Instant::now()));
     }
 
@@ -592,6 +600,24 @@ mod tests {
             view.update(1, ObservedState::Role(Role::Follower), Some(2))
                 .is_some()
         );
+    }
+
+    #[test]
+    fn only_a_change_of_the_responding_leaders_is_notified() {
+        use futures_util::FutureExt as _;
+        let view = view();
+        for (status, is_change) in [
+            (Some((Role::Follower, 1)), false),
+            (Some((Role::Leader, 2)), true),
+            (Some((Role::Leader, 2)), false),
+            (Some((Role::Leader, 3)), true),
+            (None, true),
+            (Some((Role::Follower, 4)), false),
+        ] {
+            let changed = view.leaders_changed.notified();
+            view.note(0, status.map(|(role, term)| NodeStatus::new(role, term)));
+            assert_eq!(changed.now_or_never().is_some(), is_change, "{status:?}");
+        }
     }
 
     #[tokio::test]

@@ -13,6 +13,7 @@ use crate::load::Load;
 use crate::recording::{Change, Event, Journal};
 use crate::workload::Weights;
 
+/// The resolution of the time at which a failover is complete.
 const POLL: Duration = Duration::from_millis(20);
 
 /// Whether the nodes that a fault left alone have a leader.
@@ -64,17 +65,21 @@ impl Failovers {
     /// Follows the cluster until the task is dropped.
     pub(crate) async fn watch(self: Arc<Self>, journal: Arc<Journal>) {
         loop {
+            let changed = self.view.leaders_changed.notified();
             let acknowledged_ns = |node: Node| self.load.served.acknowledged_ns(node.index(), self.weights);
             let (leaders, faulty) = (self.view.responding_leaders(), journal.faulty_nodes());
             let now_ns = self.load.pen.clock().now_ns();
-            let new = {
+            let (new, is_settled) = {
                 let mut tracker = self.tracker();
                 let known = tracker.changes.len();
                 tracker.observe(&leaders, &faulty, now_ns, acknowledged_ns);
-                tracker.changes[known..].to_vec()
+                (tracker.changes[known..].to_vec(), tracker.is_settled(&leaders))
             };
             journal.record_all(new.into_iter().map(Event::Failover));
-            time::sleep(POLL).await;
+            match is_settled {
+                true => changed.await,
+                false => _ = time::timeout(POLL, changed).await,
+            }
         }
     }
 
@@ -123,6 +128,13 @@ struct Tracker {
 }
 
 impl Tracker {
+    /// Whether no write or fault can cause a failover until `leaders` change.
+    fn is_settled(&self, leaders: &[(Node, u64)]) -> bool {
+        let is_no_rival =
+            |(node, term): &(Node, u64)| self.leader.is_some_and(|it| it.0 == *node || it.1 > *term);
+        self.elected.is_none() && leaders.iter().all(is_no_rival)
+    }
+
     /// `leaders` are the nodes that report that they lead, by ascending term. Some systems report no meaningful term, so a leader is
     /// also superseded if it is gone, or `faulty` while another node leads.
     fn observe(
@@ -192,6 +204,23 @@ mod tests {
             nodes: Node::range(3),
             leader: Some((leader, 1)),
             ..Tracker::default()
+        }
+    }
+
+    #[test]
+    fn only_a_possible_successor_is_polled() {
+        for (leaders, is_settled) in [
+            (&[][..], true),
+            (&[(N1, 1)], true),
+            (&[(N2, 0), (N1, 1)], true),
+            // A fault on the leader would make the other its successor.
+            (&[(N1, 1), (N2, 1)], false),
+            (&[(N1, 1), (N2, 2)], false),
+            (&[(N2, 0)], false),
+        ] {
+            let mut tracker = tracker(N1);
+            tracker.observe(leaders, &[], 1, |_| 0);
+            assert_eq!(tracker.is_settled(leaders), is_settled, "{leaders:?}");
         }
     }
 
