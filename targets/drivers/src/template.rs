@@ -1,13 +1,13 @@
 //! The Jinja templates and expressions of system files.
 
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use minijinja::syntax::SyntaxConfig;
-use minijinja::value::ValueKind;
-use minijinja::{Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
+use minijinja::value::{Object, ValueKind};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, Expression, State, UndefinedBehavior, Value};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 
@@ -21,6 +21,9 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
     environment.set_syntax(syntax.expect("the delimiters are the default ones"));
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    // The name of a template is its text, so that it is compiled once, and not for each request.
+    environment.set_loader(|text| Ok(Some(text.to_owned())));
+    environment.set_auto_escape_callback(|_| AutoEscape::None);
     environment.add_filter("each", each);
     environment.add_filter("b64encode", |value: Value| {
         let text = value.to_string();
@@ -37,6 +40,18 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment.add_function("secret", secret);
     environment
 });
+
+/// An expression, which is compiled at its first use.
+fn compiled(text: &str) -> Result<Arc<Expression<'static, 'static>>, Error> {
+    static COMPILED: Mutex<BTreeMap<String, Arc<Expression<'static, 'static>>>> = Mutex::new(BTreeMap::new());
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(expression) = compiled.get(text) {
+        return Ok(Arc::clone(expression));
+    }
+    let expression = Arc::new(ENVIRONMENT.compile_expression_owned(text.to_owned())?);
+    compiled.insert(text.to_owned(), Arc::clone(&expression));
+    Ok(expression)
+}
 
 /// The value of an environment variable that must not be stored or printed.
 fn secret(state: &State<'_, '_>, name: &str) -> Result<String, Error> {
@@ -103,14 +118,49 @@ pub struct TemplateError {
     pub line: usize,
 }
 
-/// The values that a template can refer to.
+/// The values that a template can refer to. A clone shares them, so a request can add its own without a copy.
 #[derive(Clone, Debug, Default)]
-pub struct Variables(BTreeMap<Value, Value>);
+pub struct Variables(Arc<Scope>);
+
+#[derive(Clone, Debug, Default)]
+struct Scope {
+    own: BTreeMap<String, Value>,
+    /// The shared variables, which `own` overrides.
+    outer: Option<Arc<Scope>>,
+}
+
+impl Scope {
+    fn chain(&self) -> impl Iterator<Item = &Self> {
+        std::iter::successors(Some(self), |scope| scope.outer.as_deref())
+    }
+
+    fn get(&self, name: &str) -> Option<&Value> {
+        self.chain().find_map(|scope| scope.own.get(name))
+    }
+}
+
+impl Object for Scope {
+    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
+        self.get_value_by_str(name.as_str()?)
+    }
+
+    fn get_value_by_str(self: &Arc<Self>, name: &str) -> Option<Value> {
+        self.get(name).cloned()
+    }
+}
 
 impl Variables {
     /// Sets a variable.
     pub fn set(&mut self, name: &str, value: &Json) {
-        self.0.insert(name.into(), from_json(value));
+        if Arc::strong_count(&self.0) > 1 {
+            self.0 = Arc::new(Scope {
+                own: BTreeMap::new(),
+                outer: Some(Arc::clone(&self.0)),
+            });
+        }
+        Arc::make_mut(&mut self.0)
+            .own
+            .insert(name.to_owned(), from_json(value));
     }
 
     /// Lets `secret` return a placeholder if its variable is not set. A stored run must open without the secrets that it used.
@@ -120,10 +170,7 @@ impl Variables {
 
     /// The elements of a variable, if it is a list.
     pub(crate) fn list(&self, name: &str) -> Vec<String> {
-        let list = self
-            .0
-            .get(&name.into())
-            .filter(|value| value.kind() == ValueKind::Seq);
+        let list = self.0.get(name).filter(|value| value.kind() == ValueKind::Seq);
         let elements = list.and_then(|list| list.try_iter().ok()).into_iter().flatten();
         elements.map(|element| element.to_string()).collect()
     }
@@ -136,7 +183,9 @@ impl Variables {
         if !template.contains('{') {
             return Ok(template.to_owned());
         }
-        let rendered = ENVIRONMENT.render_str(template, self.context());
+        let rendered = ENVIRONMENT
+            .get_template(template)
+            .and_then(|compiled| compiled.render(self.context()));
         rendered.map_err(|error| self.explain(&error, template))
     }
 
@@ -189,13 +238,12 @@ impl Variables {
     }
 
     fn value(&self, expression: &str) -> Result<Value, TemplateError> {
-        let compiled = ENVIRONMENT.compile_expression(expression);
-        let value = compiled.and_then(|compiled| compiled.eval(self.context()));
+        let value = compiled(expression).and_then(|compiled| compiled.eval(self.context()));
         value.map_err(|error| self.explain(&error, &format!("{{{{ {expression} }}}}")))
     }
 
     fn context(&self) -> Value {
-        Value::from_object(self.0.clone())
+        Value::from_dyn_object(Arc::clone(&self.0))
     }
 
     fn unknown_variable(&self, template: &str) -> Option<String> {
@@ -204,7 +252,7 @@ impl Variables {
             .ok()?
             .undeclared_variables(false);
         let is_known = |name: &String| {
-            self.0.contains_key(&name.into()) || ENVIRONMENT.globals().any(|(global, _)| global == name)
+            self.0.get(name).is_some() || ENVIRONMENT.globals().any(|(global, _)| global == name)
         };
         let unknown = used.into_iter().filter(|name| !is_known(name)).min()?;
         if ["joining", "generation"].contains(&unknown.as_str()) {
@@ -213,11 +261,14 @@ impl Variables {
             ));
         }
         // The names of internal variables contain a space.
-        let known = self.0.keys().filter_map(Value::as_str);
-        let known: Vec<&str> = known.filter(|name| !name.contains(' ')).collect();
+        let known = self
+            .0
+            .chain()
+            .flat_map(|scope| scope.own.keys().map(String::as_str));
+        let known: BTreeSet<&str> = known.filter(|name| !name.contains(' ')).collect();
         Some(format!(
             "unknown variable `{unknown}`; use one of {}",
-            known.join(", ")
+            Vec::from_iter(known).join(", ")
         ))
     }
 
@@ -303,6 +354,24 @@ mod tests {
         ] {
             assert_eq!(variables().arguments(word).unwrap(), expected, "{word}");
         }
+    }
+
+    #[test]
+    fn a_clone_has_values_of_its_own_and_nothing_is_escaped() {
+        let (original, template) = (variables(), "{{ nodes[0].name }}/{{ index }}.html");
+        let mut clone = original.clone();
+        clone.set("index", &json!("<1>"));
+        assert_eq!(clone.render(template).unwrap(), "n1/<1>.html");
+        assert_eq!(original.render(template).unwrap(), "n1/0.html");
+        assert_eq!(clone.evaluate("index"), Ok(Some(json!("<1>"))));
+        assert_eq!(original.evaluate("index"), Ok(Some(json!(0))));
+        assert!(
+            clone
+                .render("{{ x }}")
+                .unwrap_err()
+                .message
+                .ends_with("use one of index, nodes")
+        );
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! A request that a system file declares, and how to interpret its response.
 
+use std::sync::OnceLock;
+
 use hyper::Method;
 use serde_json::{Map, Value, json};
 
@@ -147,24 +149,32 @@ impl Declared {
 pub(crate) struct Received {
     pub(crate) response: Response,
     json: Value,
-    variables: Variables,
+    of_request: Variables,
+    /// Created on demand, because statuses and JSON pointers need no variables.
+    variables: OnceLock<Variables>,
 }
 
 impl Received {
-    pub(crate) fn new(response: Response, mut variables: Variables) -> Self {
-        let json = serde_json::from_str(&response.body).unwrap_or_default();
-        let headers = response.headers.iter();
-        let headers =
-            headers.filter_map(|(name, value)| Some((name.to_string(), json!(value.to_str().ok()?))));
-        variables.set("headers", &headers.collect::<Map<_, _>>().into());
-        variables.set("status", &response.status.into());
-        variables.set("body", &response.body.trim().into());
-        variables.set("json", &json);
+    pub(crate) fn new(response: Response, of_request: Variables) -> Self {
         Self {
+            json: serde_json::from_str(&response.body).unwrap_or_default(),
             response,
-            json,
-            variables,
+            of_request,
+            variables: OnceLock::new(),
         }
+    }
+
+    fn variables(&self) -> &Variables {
+        self.variables.get_or_init(|| {
+            let (mut variables, headers) = (self.of_request.clone(), self.response.headers.iter());
+            let headers =
+                headers.filter_map(|(name, value)| Some((name.to_string(), json!(value.to_str().ok()?))));
+            variables.set("headers", &headers.collect::<Map<_, _>>().into());
+            variables.set("status", &self.response.status.into());
+            variables.set("body", &self.response.body.trim().into());
+            variables.set("json", &self.json);
+            variables
+        })
     }
 
     /// Whether the body reports an error in one of the usual ways. Some servers do so with a 2xx status.
@@ -208,7 +218,7 @@ fn expression(
         ));
     }
     let sample = Received::new(Response::default(), variables.clone());
-    let checked = sample.variables.check_expression(text);
+    let checked = sample.variables().check_expression(text);
     checked
         .map(|()| text.to_owned())
         .map_err(|error| table.template_error(key, error))
@@ -280,7 +290,7 @@ impl Condition {
     fn holds_with(&self, received: &Received, applies: impl Fn(&str) -> bool) -> bool {
         let mut expressions = self.expressions.iter().filter(|text| applies(text));
         self.statuses.contains(&received.response.status.into())
-            || expressions.any(|text| received.variables.holds(text).unwrap_or(false))
+            || expressions.any(|text| received.variables().holds(text).unwrap_or(false))
     }
 }
 
@@ -304,7 +314,7 @@ impl Selector {
     pub(crate) fn select(&self, received: &Received) -> Option<Value> {
         match self.0.starts_with('/') {
             true => received.json.pointer(&self.0).cloned(),
-            false => received.variables.evaluate(&self.0).ok().flatten(),
+            false => received.variables().evaluate(&self.0).ok().flatten(),
         }
     }
 
