@@ -35,6 +35,7 @@ use serde::Serialize;
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Entered, SandboxError, SubordinateIds};
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_systems::{Clocks, Missing};
 use tokio::runtime::{self, Runtime};
@@ -280,6 +281,23 @@ fn create_directory(test: &Test) -> Result<RunDirectory> {
     Ok(folder)
 }
 
+/// The number of threads for the clients. More than two would not help them, and the nodes need the CPUs. Under a light load,
+/// two mostly wake each other.
+fn worker_threads(test: &Test) -> usize {
+    /// In requests per second of real time. One thread is then idle nine tenths of the time.
+    const LIGHT_RATE_MAX: f64 = 500.0;
+    let is_light = |rate: f64| rate * f64::from(splitbrain_clock::speed()) <= LIGHT_RATE_MAX;
+    // A workload program, a membership change and the command of an action can block a thread.
+    let may_block = !test.has_built_in_workload()
+        || test.schedule.spares() > 0
+        || test.schedule.kinds().contains(&FaultKind::Action);
+    match test.rate.is_some_and(is_light) && test.flood_rate.map(f64::from).is_none_or(is_light) && !may_block
+    {
+        true => 1,
+        false => 2,
+    }
+}
+
 /// The run itself, inside the sandbox unless the cluster exists already. `faster_run` is the run that it repeats.
 fn inside(
     test: &Test,
@@ -289,9 +307,9 @@ fn inside(
 ) -> Result<Exit> {
     log_to(&folder.log())?;
     warn_of_gaps(test);
-    // More threads would not help the clients, and the nodes need the CPUs. The runtime also listens for signals during the check.
+    // The runtime also listens for signals during the check.
     let runtime = runtime::Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(worker_threads(test))
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
