@@ -108,7 +108,7 @@ pub mod nemesis {
 /// Descriptions of systems under test.
 pub mod systems {
     pub use splitbrain_systems::{
-        Asked, Clocks, ClusterSize, MembershipChanges, Missing, MutantInfo, NodeAddrs, NodeSpec, OfferedMode,
+        Asked, Clocks, ClusterSize, MembershipChanges, Missing, MutantInfo, NodeAddrs, NodeSpec, OfferedMode, ReadModeInfo,
         Program, Properties, System, Venue, WriteQuorum,
     };
 }
