@@ -63,7 +63,10 @@ pub mod stats;
 #[cfg(test)]
 mod testing;
 mod text;
+mod verdict;
 pub mod versions;
 mod wing_gong;
 mod write_index;
 mod zones;
+
+pub use verdict::{ClaimVerdict, Verdict};

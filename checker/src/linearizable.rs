@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 pub use crate::budget::{Budget, LimitExceeded, Reached, Undecided};
+pub use crate::verdict::Verdict;
 use rayon::prelude::*;
 
 use crate::counterexample::{Counterexample, explain, refuted_by};
@@ -49,40 +50,6 @@ impl Default for Options {
     }
 }
 
-/// The result of checking a history against a model.
-#[derive(Clone, Debug)]
-pub enum Verdict {
-    /// The model holds.
-    Valid,
-    /// The model is violated, as this counterexample shows.
-    Invalid(Box<Counterexample>),
-    /// The check was inconclusive.
-    Unknown(UnknownReason),
-}
-
-impl Verdict {
-    /// Whether the model holds.
-    #[must_use]
-    pub fn is_valid(&self) -> bool {
-        matches!(self, Self::Valid)
-    }
-
-    /// Whether the model is violated.
-    #[must_use]
-    pub fn is_invalid(&self) -> bool {
-        matches!(self, Self::Invalid(_))
-    }
-
-    /// The counterexample of an invalid history.
-    #[must_use]
-    pub fn counterexample(&self) -> Option<&Counterexample> {
-        match self {
-            Self::Invalid(counterexample) => Some(counterexample),
-            Self::Valid | Self::Unknown(_) => None,
-        }
-    }
-}
-
 /// Why there is no verdict.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -105,13 +72,20 @@ pub enum UnknownReason {
     NotConverged(String),
     /// Two algorithms disagree on a counterexample, which is a bug in this crate.
     #[error(
-        "two algorithms disagree on key {key}: this is a bug in the checker; please report it with this \
+        "two algorithms disagree on {object}: this is a bug in the checker; please report it with this \
          history"
     )]
     Disagreement {
-        /// The key.
-        key: Key,
+        /// The key or object.
+        object: String,
     },
+}
+
+impl UnknownReason {
+    pub(crate) fn disagreement(object: Option<String>) -> Self {
+        let object = object.unwrap_or_else(|| "the object".to_owned());
+        Self::Disagreement { object }
+    }
 }
 
 /// An algorithm that decides linearizability.

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
-use splitbrain_checker::linearizable::{LimitExceeded, Options, Undecided};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
+use splitbrain_checker::linearizable::{LimitExceeded, Options, Undecided, UnknownReason};
+use splitbrain_checker::model::{BuiltIn, CallsCounterexample, check_calls};
 
 const OPS: i64 = 4_000;
 
@@ -53,7 +54,7 @@ fn set(ops: i64) -> Calls {
     set
 }
 
-fn check(calls: &Calls, model: BuiltIn, options: &Options) -> CallVerdict {
+fn check(calls: &Calls, model: BuiltIn, options: &Options) -> Verdict<CallsCounterexample> {
     check_calls(calls, model, options)
         .expect("they are of the model")
         .verdict
@@ -61,7 +62,7 @@ fn check(calls: &Calls, model: BuiltIn, options: &Options) -> CallVerdict {
 
 fn counterexample(calls: &Calls, model: BuiltIn, options: &Options) -> CallsCounterexample {
     match check(calls, model, options) {
-        CallVerdict::Invalid(found) => *found,
+        Verdict::Invalid(found) => *found,
         other => panic!("{other:?}"),
     }
 }
@@ -86,15 +87,15 @@ fn checks_without_a_search_respect_the_limits() {
         (BuiltIn::Set, long_set),
     ] {
         let full = check(&calls, model, &Options::default());
-        assert!(matches!(full, CallVerdict::Valid(_)), "{model}: {full:?}");
+        assert!(matches!(full, Verdict::Valid), "{model}: {full:?}");
         let found = check(&calls, model, &no_time);
         assert!(
             matches!(
                 found,
-                CallVerdict::Unknown(Undecided {
+                Verdict::Unknown(UnknownReason::LimitExceeded(Undecided {
                     exceeded: LimitExceeded::Time,
                     ..
-                })
+                }))
             ),
             "{model}: {found:?}"
         );
@@ -104,10 +105,10 @@ fn checks_without_a_search_respect_the_limits() {
             assert!(
                 matches!(
                     found,
-                    CallVerdict::Unknown(Undecided {
+                    Verdict::Unknown(UnknownReason::LimitExceeded(Undecided {
                         exceeded: LimitExceeded::Memory,
                         ..
-                    })
+                    }))
                 ),
                 "{model}: {found:?}"
             );

@@ -1,10 +1,11 @@
 //! How the histories of other tools look that people really have: of Jepsen's own tests, of Knossos' examples and of Elle's.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Format, Imported, read_from};
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::linearizable::{Options, check_linearizable};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 
 fn read(text: &str) -> Result<Imported, String> {
     read_from(text.as_bytes(), None, "h").map_err(|error| error.to_string())
@@ -24,8 +25,8 @@ fn holds(text: &str) -> bool {
     let calls = calls(text);
     let model = BuiltIn::of_calls(&calls).expect("the ops tell");
     match check_calls(&calls, model, &Options::default()).unwrap().verdict {
-        CallVerdict::Valid(_) => true,
-        CallVerdict::Invalid(_) => false,
+        Verdict::Valid => true,
+        Verdict::Invalid(_) => false,
         other => panic!("{other:?}"),
     }
 }
@@ -147,7 +148,7 @@ fn keys_are_inferred_without_reads_if_the_ops_need_them() {
     let objects = |text: String, model: BuiltIn| {
         let report = check_calls(&calls(&text), model, &Options::default());
         let report = report.unwrap_or_else(|bad| panic!("{bad}: {text}"));
-        assert!(matches!(report.verdict, CallVerdict::Valid(_)), "{text}");
+        assert!(matches!(report.verdict, Verdict::Valid), "{text}");
         report.objects
     };
     let puts = op(":put", "[1 \"a\"]") + &op(":put", "[2 \"b\"]");
@@ -179,7 +180,7 @@ fn a_wrong_initial_value_gets_a_suggestion() {
         let mut calls = calls(text);
         let holds = |calls: &Calls| {
             let report = check_calls(calls, model, &Options::default()).unwrap();
-            matches!(report.verdict, CallVerdict::Valid(_))
+            matches!(report.verdict, Verdict::Valid)
         };
         assert!(!holds(&calls), "{text}");
         let found = model.missing_initial(&calls, &Options::default()).unwrap();

@@ -13,7 +13,7 @@ use splitbrain_checker::history::{
     Value,
 };
 use splitbrain_checker::linearizable::{Options, Verdict, check_linearizable};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 
 #[test]
 fn the_projects_own_histories() {
@@ -220,9 +220,7 @@ fn certificates_are_accepted(directory: &Path) -> usize {
                 certificate
             }
             None => {
-                let found = check_calls(&calls, model, &options)
-                    .expect("they are the model's")
-                    .verdict;
+                let found = check_calls(&calls, model, &options).expect("they are the model's");
                 let certificate = model.certificate(&calls, &found).expect("they are the model's");
                 let certificate = certificate.expect("there is a verdict");
                 assert_eq!(
@@ -257,10 +255,10 @@ fn formats_are_detected_and_models_agree(directory: &Path) -> usize {
         let model: BuiltIn = model.parse().expect("is built in");
         let report = check_calls(&calls, model, &Options::default()).expect("fits the model");
         match (verdict, report.verdict) {
-            ("valid", CallVerdict::Valid(orders)) => {
-                assert_eq!(model.verify_orders(&calls, &orders), Ok(Ok(())), "{file}");
+            ("valid", Verdict::Valid) => {
+                assert_eq!(model.verify_orders(&calls, &report.orders), Ok(Ok(())), "{file}");
             }
-            ("invalid", CallVerdict::Invalid(found)) => assert!(!found.calls.is_empty()),
+            ("invalid", Verdict::Invalid(found)) => assert!(!found.calls.is_empty()),
             (_, found) => panic!("{file} is {verdict}, but was found {found:?}"),
         }
         checked += 1;

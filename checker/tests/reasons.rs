@@ -1,8 +1,10 @@
 //! Tests the sentence that explains why a history is not linearizable, on small anomalies.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::{Content, Format, read_from};
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, expand_drains};
+use splitbrain_checker::model::CallsCounterexample;
+use splitbrain_checker::model::{BuiltIn, check_calls, expand_drains};
 
 /// Ops like `0 1-2 add 5` or `1 3-4 read -> #{5}`, separated by `;`: process, start and end in milliseconds, function,
 /// argument, result. `1!2` failed, and `1-` is indeterminate.
@@ -34,7 +36,7 @@ fn edn(ops: &str) -> String {
     events.into_iter().map(|(_, event)| event).collect()
 }
 
-fn verdict(model: BuiltIn, ops: &str) -> CallVerdict {
+fn verdict(model: BuiltIn, ops: &str) -> Verdict<CallsCounterexample> {
     let read = read_from(edn(ops).as_bytes(), Some(Format::JepsenEdn), "history").unwrap();
     let Content::Calls(mut calls) = read.content else {
         panic!("no calls")
@@ -46,7 +48,7 @@ fn verdict(model: BuiltIn, ops: &str) -> CallVerdict {
 /// The reason, which a second algorithm must confirm.
 fn reason(model: BuiltIn, ops: &str) -> String {
     match verdict(model, ops) {
-        CallVerdict::Invalid(found) if found.verified => found.reason,
+        Verdict::Invalid(found) if found.verified => found.reason,
         verdict => panic!("{ops}: {verdict:?}"),
     }
 }
@@ -298,7 +300,7 @@ fn reasons_describe_the_violation() {
 #[test]
 fn a_drain_that_failed_hides_nothing() {
     let lost = "0 0-1 enqueue 1; 0 2-3 enqueue 2; 1 4-5 drain -> [2]; 2 4!6 drain";
-    assert!(matches!(verdict(BuiltIn::Queue, lost), CallVerdict::Invalid(_)));
+    assert!(matches!(verdict(BuiltIn::Queue, lost), Verdict::Invalid(_)));
 }
 
 #[test]
@@ -318,7 +320,7 @@ fn a_drain_removes_elements_until_there_are_none() {
             let found = verdict(model, &format!("{before}{drains}"));
             let is_fifo = model == BuiltIn::FifoQueue && drains == "1 5-7 drain -> [2]; 2 8-9 dequeue -> 1";
             assert_eq!(
-                matches!(found, CallVerdict::Valid(_)),
+                matches!(found, Verdict::Valid),
                 is_valid && !is_fifo,
                 "{model}: {drains}: {found:?}"
             );
@@ -353,7 +355,7 @@ fn a_drain_keeps_its_order_unless_other_ops_overlap_it() {
         for model in [Queue, FifoQueue, Stack] {
             let found = verdict(model, &format!("{before}{drains}"));
             assert_eq!(
-                matches!(found, CallVerdict::Valid(_)),
+                matches!(found, Verdict::Valid),
                 valid.contains(&model),
                 "{model}: {drains}"
             );
@@ -387,7 +389,7 @@ fn drains_without_timestamps_keep_their_order() {
         let found = check_calls(&calls, BuiltIn::FifoQueue, &Options::default())
             .unwrap()
             .verdict;
-        assert_eq!(matches!(found, CallVerdict::Valid(_)), is_valid, "{last}");
+        assert_eq!(matches!(found, Verdict::Valid), is_valid, "{last}");
         assert!(read.notes.is_empty());
     }
     let overlapped = edn("1 5-9 drain -> [1 2]; 0 7-8 enqueue 2");

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 pub use crate::groups::GroupRecord;
 use serde::{Deserialize, Serialize};
+pub use splitbrain_checker::ClaimVerdict;
 
 use crate::assertions::{Assertion, SATISFIED};
 use crate::assessment::Assessment;
@@ -23,18 +24,6 @@ pub enum RunVerdict {
     HarnessError,
     /// A claim was violated.
     Violation,
-}
-
-/// The verdict of a checker on one claim.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ClaimVerdict {
-    /// The claim held.
-    Valid,
-    /// The claim was violated.
-    Invalid,
-    /// The check was inconclusive.
-    Unknown,
 }
 
 /// Counts of ops by action and outcome.

@@ -4,6 +4,7 @@
 //! assignment. The likeliest assignment is tried first, and all others if they are few.
 
 use rustc_hash::FxHashMap;
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
 
@@ -11,7 +12,7 @@ use crate::anomaly::{Anomaly, AnomalyKind};
 use crate::level::{Isolation, Level};
 use crate::limits::Limits;
 use crate::observed::{INITIAL, Observed};
-use crate::report::{LevelVerdict, Report};
+use crate::report::Report;
 use crate::txns::Txns;
 
 /// All choices are tried if their number times that of the transactions is at most this.
@@ -25,7 +26,7 @@ pub(crate) fn resolve(
     limits: &Limits,
     check: &dyn Fn(&Observed, &[Level]) -> Report,
 ) {
-    let mut open = report.levels_with(LevelVerdict::Undecided);
+    let mut open = report.levels_with(ClaimVerdict::Unknown);
     open.retain(|level| level.isolation != Isolation::ReadUncommitted);
     if !is_plain(txns) || open.is_empty() || observed.ambiguous.is_empty() {
         return;
@@ -60,9 +61,9 @@ pub(crate) fn resolve(
             };
             violated = open.iter().filter_map(of).collect();
         }
-        violated.retain(|(level, _)| found.verdict(*level) == Some(LevelVerdict::Violated));
-        for level in found.levels_with(LevelVerdict::Held) {
-            decide(report, level, LevelVerdict::Held);
+        violated.retain(|(level, _)| found.verdict(*level) == Some(ClaimVerdict::Invalid));
+        for level in found.levels_with(ClaimVerdict::Valid) {
+            decide(report, level, ClaimVerdict::Valid);
             open.retain(|other| *other != level);
         }
         if open.is_empty() || !is_complete || limits.check(0).is_err() {
@@ -76,7 +77,7 @@ pub(crate) fn resolve(
     }
     let weakest = Level::weakest(&violated.iter().map(|(level, _)| *level).collect::<Vec<_>>());
     for (level, example) in violated {
-        decide(report, level, LevelVerdict::Violated);
+        decide(report, level, ClaimVerdict::Invalid);
         if weakest.contains(&level) {
             let steps = example.steps.join("; ");
             let sentence = format!(
@@ -120,7 +121,7 @@ fn is_plain(txns: &Txns<'_>) -> bool {
         && txns.versions.of_reads.is_empty()
 }
 
-fn decide(report: &mut Report, level: Level, verdict: LevelVerdict) {
+fn decide(report: &mut Report, level: Level, verdict: ClaimVerdict) {
     report
         .levels
         .iter_mut()

@@ -69,5 +69,5 @@ pub use anomaly::{Anomaly, AnomalyKind};
 pub use check::{check_level, check_levels};
 pub use level::{Isolation, Level, Order, UnknownLevel};
 pub use limits::Options;
-pub use report::{LevelVerdict, Report, check_transactions};
+pub use report::{Report, check_transactions};
 pub use witness::{Proof, Refusal, prove};

@@ -1,5 +1,6 @@
 //! The verdicts of a history for each level.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
@@ -19,23 +20,12 @@ use crate::observe::observe;
 use crate::quick;
 use crate::txns::Txns;
 
-/// The verdict for a level.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum LevelVerdict {
-    /// The level holds: some version order explains every read without a forbidden anomaly.
-    Held,
-    /// The level is violated: no such order exists.
-    Violated,
-    /// Neither could be proved.
-    Undecided,
-}
-
 /// The result of checking a history against isolation levels.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Report {
     /// The requested levels, each with its verdict.
-    pub levels: Vec<(Level, LevelVerdict)>,
+    pub levels: Vec<(Level, ClaimVerdict)>,
     /// The anomalies found, one for each name, most severe first.
     pub anomalies: Vec<Anomaly>,
     /// Anomalies that the requested levels may allow, but that usually indicate a bug: a transaction that missed its
@@ -54,12 +44,12 @@ pub struct Report {
 impl Report {
     /// The verdict for a level, or `None` if it was not requested.
     #[must_use]
-    pub fn verdict(&self, level: Level) -> Option<LevelVerdict> {
+    pub fn verdict(&self, level: Level) -> Option<ClaimVerdict> {
         let found = self.levels.iter().find(|(of, _)| *of == level);
         found.map(|(_, verdict)| *verdict)
     }
 
-    pub(crate) fn levels_with(&self, expected: LevelVerdict) -> Vec<Level> {
+    pub(crate) fn levels_with(&self, expected: ClaimVerdict) -> Vec<Level> {
         let levels = self.levels.iter().filter(|(_, verdict)| *verdict == expected);
         levels.map(|(level, _)| *level).collect()
     }
@@ -67,13 +57,13 @@ impl Report {
     /// The strongest levels that held.
     #[must_use]
     pub fn strongest_held(&self) -> Vec<Level> {
-        Level::strongest(&self.levels_with(LevelVerdict::Held))
+        Level::strongest(&self.levels_with(ClaimVerdict::Valid))
     }
 
     /// The weakest levels that were violated.
     #[must_use]
     pub fn weakest_violated(&self) -> Vec<Level> {
-        Level::weakest(&self.levels_with(LevelVerdict::Violated))
+        Level::weakest(&self.levels_with(ClaimVerdict::Invalid))
     }
 }
 
@@ -84,7 +74,7 @@ pub fn check_transactions(txns: &Transactions, level: Level, options: &Options) 
     let limits = Limits::new(options);
     if quick::is_kept(txns, level, &limits) {
         return Some(Report {
-            levels: vec![(level, LevelVerdict::Held)],
+            levels: vec![(level, ClaimVerdict::Valid)],
             anomalies: Vec::new(),
             suspicious: Vec::new(),
             unclear: None,
@@ -111,7 +101,7 @@ pub(crate) fn check_traceable(
             return Ok(Report {
                 levels: requested
                     .iter()
-                    .map(|level| (*level, LevelVerdict::Undecided))
+                    .map(|level| (*level, ClaimVerdict::Unknown))
                     .collect(),
                 anomalies: Vec::new(),
                 suspicious: Vec::new(),
@@ -155,7 +145,7 @@ pub(crate) fn check_traceable(
 /// The verdicts for all levels so far.
 struct Levels<'t> {
     txns: &'t dyn TxnDetails,
-    of: Vec<(Level, Option<LevelVerdict>)>,
+    of: Vec<(Level, Option<ClaimVerdict>)>,
     anomalies: Anomalies,
     unclear: Option<String>,
     /// Whether reads determine the order of writes, through lists or versions, so that an unresolved one may hide a G0.
@@ -187,11 +177,11 @@ impl<'t> Levels<'t> {
 
     fn report(mut self, facts: &Facts, requested: &[Level], limits: &Limits, groups: usize) -> Report {
         self.decide(facts, requested, limits);
-        let of = |level: &Level| (*level, self.verdict(*level).unwrap_or(LevelVerdict::Undecided));
-        let levels: Vec<(Level, LevelVerdict)> = requested.iter().map(of).collect();
+        let of = |level: &Level| (*level, self.verdict(*level).unwrap_or(ClaimVerdict::Unknown));
+        let levels: Vec<(Level, ClaimVerdict)> = requested.iter().map(of).collect();
         let is_open = levels
             .iter()
-            .any(|(_, verdict)| *verdict == LevelVerdict::Undecided);
+            .any(|(_, verdict)| *verdict == ClaimVerdict::Unknown);
         let mut anomalies = self.anomalies.0;
         anomalies.retain(|anomaly| requested.iter().any(|level| anomaly.breaks(*level)));
         anomalies.sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
@@ -209,19 +199,19 @@ impl<'t> Levels<'t> {
         }
     }
 
-    fn verdict(&self, level: Level) -> Option<LevelVerdict> {
+    fn verdict(&self, level: Level) -> Option<ClaimVerdict> {
         self.of.iter().find(|(of, _)| *of == level)?.1
     }
 
     /// Records the verdict for a level, and for the levels that it implies a verdict for.
-    fn mark(&mut self, level: Level, verdict: LevelVerdict) {
+    fn mark(&mut self, level: Level, verdict: ClaimVerdict) {
         for (other, known) in &mut self.of {
             let follows = match verdict {
-                LevelVerdict::Held => level.implies(*other),
-                LevelVerdict::Violated => other.implies(level),
-                LevelVerdict::Undecided => *other == level,
+                ClaimVerdict::Valid => level.implies(*other),
+                ClaimVerdict::Invalid => other.implies(level),
+                ClaimVerdict::Unknown => *other == level,
             };
-            if follows && matches!(known, None | Some(LevelVerdict::Undecided)) {
+            if follows && matches!(known, None | Some(ClaimVerdict::Unknown)) {
                 *known = Some(verdict);
             }
         }
@@ -230,7 +220,7 @@ impl<'t> Levels<'t> {
     fn take_anomalies(&mut self) {
         for (level, verdict) in &mut self.of {
             if self.anomalies.0.iter().any(|anomaly| anomaly.breaks(*level)) {
-                *verdict = Some(LevelVerdict::Violated);
+                *verdict = Some(ClaimVerdict::Invalid);
             }
         }
     }
@@ -238,12 +228,12 @@ impl<'t> Levels<'t> {
     /// A proof is valid only if every read identifies its writer. Read uncommitted depends only on the order of writes.
     fn hold(&mut self, level: Level) {
         if self.unclear.is_none() {
-            return self.mark(level, LevelVerdict::Held);
+            return self.mark(level, ClaimVerdict::Valid);
         }
-        self.mark(level, LevelVerdict::Undecided);
+        self.mark(level, ClaimVerdict::Unknown);
         if !self.reads_determine_order {
             let isolation = Isolation::ReadUncommitted;
-            self.mark(Level { isolation, ..level }, LevelVerdict::Held);
+            self.mark(Level { isolation, ..level }, ClaimVerdict::Valid);
         }
     }
 
@@ -310,19 +300,19 @@ impl<'t> Levels<'t> {
             let known = self.verdict(*level);
             // A violated level may have further anomalies, but skip it if a weaker order is already violated.
             let is_violated = |order: Order| {
-                order < level.order && self.verdict(Level { order, ..*level }) == Some(LevelVerdict::Violated)
+                order < level.order && self.verdict(Level { order, ..*level }) == Some(ClaimVerdict::Invalid)
             };
             let has_cycles = !level.isolation.is_quick() || level.isolation <= Isolation::ReadCommitted;
             let is_new = has_cycles && !Order::ALL.into_iter().any(is_violated);
-            let is_reported = known == Some(LevelVerdict::Violated) && is_thorough && is_new;
+            let is_reported = known == Some(ClaimVerdict::Invalid) && is_thorough && is_new;
             if known.is_some() && !is_reported {
                 continue;
             }
             match checker.decide(*level) {
                 Found::Held => self.hold(*level),
-                Found::Undecided => self.mark(*level, LevelVerdict::Undecided),
+                Found::Undecided => self.mark(*level, ClaimVerdict::Unknown),
                 Found::Violated(cycles) => {
-                    self.mark(*level, LevelVerdict::Violated);
+                    self.mark(*level, ClaimVerdict::Invalid);
                     let mut found = Anomalies::default();
                     let (named, others): (Vec<_>, Vec<_>) = cycles
                         .iter()

@@ -65,7 +65,8 @@ pub(crate) fn explain(
             best = Some((counterexample, shrunk.ops));
         }
     }
-    let (mut best, part) = best.ok_or(UnknownReason::Disagreement { key: key.key })?;
+    let (mut best, part) =
+        best.ok_or_else(|| UnknownReason::disagreement(Some(format!("key {}", key.key))))?;
     best.proof = proof(history, key, &part);
     Ok(best)
 }
@@ -145,7 +146,8 @@ fn assess(
     budget: &Budget,
 ) -> Result<Counterexample, UnknownReason> {
     let Shrunk { ops: part, exceeded } = shrunk;
-    let verified = verify(part, budget).ok_or(UnknownReason::Disagreement { key: key.key })?;
+    let verified =
+        verify(part, budget).ok_or_else(|| UnknownReason::disagreement(Some(format!("key {}", key.key))))?;
     let Verified {
         by: verified_by,
         culprit,

@@ -15,10 +15,11 @@ use super::parts::{
 };
 use super::queue::{Any, First, Last, Queue};
 use super::register::Register;
-use super::report::{CallReport, CallVerdict, CallsCounterexample};
-use super::rules::{self, Rule, RuleVerdict, as_calls};
+use super::report::{CallReport, CallsCounterexample};
+use super::rules::{self, Rule, as_calls};
 use super::set::Set;
 use super::{certify, initial, suggest};
+use crate::Verdict;
 use crate::budget::LimitExceeded;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::certificate::{Certificate, Refusal};
@@ -192,9 +193,9 @@ pub fn decide_calls(
     match model.lower() {
         Some(lower) => decide_parts(lower, calls, options),
         None => by_rule(model, calls, options).map(|report| match report.verdict {
-            RuleVerdict::Valid => Ok(true),
-            RuleVerdict::Invalid(_) => Ok(false),
-            RuleVerdict::Unknown(_) => Err(LimitExceeded::Inconclusive),
+            Verdict::Valid => Ok(true),
+            Verdict::Invalid(_) => Ok(false),
+            Verdict::Unknown(_) => Err(LimitExceeded::Inconclusive),
         }),
     }
 }
@@ -318,27 +319,27 @@ impl BuiltIn {
             .map_or(Ok(true), |lower| names_cause(lower, calls, found))
     }
 
-    /// A certificate of `verdict` for `calls`. `None` if the verdict is inconclusive, or the model is an invariant.
+    /// A certificate of `report` for `calls`. `None` if the verdict is inconclusive, or the model is an invariant.
     ///
     /// # Errors
     /// If a call does not belong to the model.
-    pub fn certificate(self, calls: &Calls, verdict: &CallVerdict) -> Result<Option<Certificate>, BadCall> {
+    pub fn certificate(self, calls: &Calls, report: &CallReport) -> Result<Option<Certificate>, BadCall> {
         let Some(lower) = self.lower() else {
             return Ok(None);
         };
-        Ok(match verdict {
-            CallVerdict::Valid(orders) => {
+        Ok(match &report.verdict {
+            Verdict::Valid => {
                 let labels = lower(calls)?.iter().map(|part| part.label()).collect();
-                Some(certify::valid(labels, orders))
+                Some(certify::valid(labels, &report.orders))
             }
-            CallVerdict::Invalid(found) => Some(match by_one_response(lower, calls, found)? {
+            Verdict::Invalid(found) => Some(match by_one_response(lower, calls, found)? {
                 Some(proof) => Certificate::Invalid {
                     object: found.object.clone(),
                     proof,
                 },
                 None => certify::invalid(calls, found),
             }),
-            CallVerdict::Unknown(_) | CallVerdict::Disagreement(_) => None,
+            Verdict::Unknown(_) => None,
         })
     }
 

@@ -92,10 +92,8 @@ pub use check::{ModelVerdict, Stuck, check_model};
 pub use drain::{expand_drains, expand_drains_unordered};
 pub use lower::BadCall;
 pub use renumbered::check_registers;
-pub use report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration};
-pub use rules::{
-    RuleReport, RuleVerdict, Violation, check_eventual, check_rule, check_sequential, check_sessions,
-};
+pub use report::{CallReport, CallsCounterexample, DeadConfiguration};
+pub use rules::{RuleReport, Violation, check_eventual, check_rule, check_sequential, check_sessions};
 pub use validate::{OrderError, validate};
 
 use std::fmt::Debug;

@@ -9,13 +9,14 @@ use super::any_part::{AnyPart, Lower};
 use super::certify::place;
 use super::check::{Decided, Refuted};
 use super::lower::BadCall;
-use super::report::{CallReport, CallVerdict, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
+use super::report::{CallReport, CallsCounterexample, DeadConfiguration, UNSPECIFIC};
 use super::search::Found;
 use super::why::describe_call;
+use crate::Verdict;
 use crate::budget::{Budget, LimitExceeded, Undecided};
 use crate::call::Calls;
 use crate::certificate::{Certificate, Linearization, Proof, Refusal};
-use crate::linearizable::{Options, should_parallelize};
+use crate::linearizable::{Options, UnknownReason, should_parallelize};
 use crate::necessary::Impossible;
 use crate::orders::{FoundOrder, ObjectOrders, OrdersEnd};
 use crate::sort::SortByInts;
@@ -58,10 +59,7 @@ pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Res
         .iter()
         .find_map(|part| refuted_early(calls, &**part, &budget))
     {
-        return Ok(CallReport {
-            objects: parts.len(),
-            verdict,
-        });
+        return Ok(CallReport::new(verdict, parts.len()));
     }
     // Longest first, so that no long one starts when all others are done.
     let mut longest: Vec<usize> = (0..parts.len()).collect();
@@ -75,20 +73,21 @@ pub(super) fn check_parts(lower: Lower, calls: &Calls, options: &Options) -> Res
     };
     let mut decided: Vec<(usize, Decided<String>)> = each(in_parallel, longest, &budget, decide_part);
     decided.sort_by_ints(|(at, _)| *at);
-    Ok(CallReport {
-        objects: parts.len(),
-        verdict: together(calls, &parts, decided, &budget, options),
-    })
+    Ok(together(calls, &parts, decided, &budget, options))
 }
 
 /// The verdict on a part that violates a necessary condition.
-fn refuted_early(calls: &Calls, part: &(dyn AnyPart + 'static), budget: &Budget) -> Option<CallVerdict> {
+fn refuted_early(
+    calls: &Calls,
+    part: &(dyn AnyPart + 'static),
+    budget: &Budget,
+) -> Option<Verdict<CallsCounterexample>> {
     let Impossible {
         culprit,
         because: mut ops,
     } = part.refuted_early(budget)?;
     if !part.is_impossible(culprit) {
-        return Some(CallVerdict::Disagreement(part.label()));
+        return Some(Verdict::Unknown(UnknownReason::disagreement(part.label())));
     }
     ops.push(culprit);
     ops.sort_unstable();
@@ -100,9 +99,7 @@ fn refuted_early(calls: &Calls, part: &(dyn AnyPart + 'static), budget: &Budget)
         exceeded: None,
         verified: true,
     };
-    Some(CallVerdict::Invalid(Box::new(counterexample(
-        calls, part, &stuck,
-    ))))
+    Some(Verdict::Invalid(Box::new(counterexample(calls, part, &stuck))))
 }
 
 /// The proof by one response, where that is how the counterexample was found.
@@ -160,7 +157,7 @@ fn together(
     decided: Vec<(usize, Decided<String>)>,
     budget: &Budget,
     options: &Options,
-) -> CallVerdict {
+) -> CallReport {
     let mut orders = Vec::new();
     let (mut undecided, mut disagreement) = (Vec::new(), None);
     let mut refuted: Vec<(usize, Refuted<String>)> = Vec::new();
@@ -173,13 +170,19 @@ fn together(
         }
     }
     if !refuted.is_empty() {
-        return explained(calls, parts, refuted, budget, options);
+        return CallReport::new(explained(calls, parts, refuted, budget, options), parts.len());
     }
-    match (disagreement, Undecided::new(undecided, parts.len())) {
-        (Some(object), _) => CallVerdict::Disagreement(object),
-        (None, Some(undecided)) => CallVerdict::Unknown(undecided),
-        (None, None) => CallVerdict::Valid(orders),
-    }
+    let reason = match (disagreement, Undecided::new(undecided, parts.len())) {
+        (Some(object), _) => UnknownReason::disagreement(object),
+        (None, Some(undecided)) => UnknownReason::LimitExceeded(undecided),
+        (None, None) => {
+            return CallReport {
+                orders,
+                ..CallReport::new(Verdict::Valid, parts.len())
+            };
+        }
+    };
+    CallReport::new(Verdict::Unknown(reason), parts.len())
 }
 
 /// The smallest counterexample among the shortest refuted parts.
@@ -189,7 +192,7 @@ fn explained(
     mut refuted: Vec<(usize, Refuted<String>)>,
     budget: &Budget,
     options: &Options,
-) -> CallVerdict {
+) -> Verdict<CallsCounterexample> {
     // Of a bag or a set with a thousand wrong values one is enough.
     refuted.sort_by_ints(|(at, _)| (parts[*at].calls().len(), *at));
     refuted.truncate(MAX_EXPLAINED);
@@ -220,8 +223,8 @@ fn explained(
         }
     }
     match best {
-        Some(best) => CallVerdict::Invalid(Box::new(best)),
-        None => CallVerdict::Disagreement(disagreement.flatten()),
+        Some(best) => Verdict::Invalid(Box::new(best)),
+        None => Verdict::Unknown(UnknownReason::disagreement(disagreement.flatten())),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::lower::{BadCall, Named, Part};
 use super::register::{Op, Register};
-use super::report::{CallReport, CallVerdict};
+use super::report::{CallReport, CallsCounterexample};
 use super::{BuiltIn, check_calls};
 use crate::call::{Call, Calls, Datum};
 use crate::counterexample::{Counterexample, Weakening};
@@ -21,19 +21,19 @@ pub fn check_registers(calls: &Calls, model: BuiltIn, options: &Options) -> Resu
     let parts = Register::parts(calls)?;
     let (history, origin) = history(&parts);
     let verdict = match check_linearizable(&history, options).verdict {
-        Verdict::Valid => Some(CallVerdict::Valid(Vec::new())),
+        Verdict::Valid => Some(Verdict::Valid),
         Verdict::Invalid(found) => restate(calls, &origin, &found, options),
         Verdict::Unknown(UnknownReason::LimitExceeded(mut undecided)) => {
             // The name is that of a renumbered key.
             undecided.furthest.iter_mut().for_each(|(name, _)| *name = None);
-            Some(CallVerdict::Unknown(undecided))
+            Some(Verdict::Unknown(UnknownReason::LimitExceeded(undecided)))
         }
         Verdict::Unknown(_) => None,
     };
     let objects = parts.len();
     verdict.map_or_else(
         || check_calls(calls, model, options),
-        |verdict| Ok(CallReport { verdict, objects }),
+        |verdict| Ok(CallReport::new(verdict, objects)),
     )
 }
 
@@ -103,7 +103,7 @@ fn restate(
     origin: &[Option<u32>],
     found: &Counterexample,
     options: &Options,
-) -> Option<CallVerdict> {
+) -> Option<Verdict<CallsCounterexample>> {
     let (mut kept, mut positions, mut as_writes) = (Vec::<Call>::new(), Vec::new(), Vec::new());
     for evidence in &found.ops {
         let Some(position) = origin[evidence.index.0 as usize] else {
@@ -128,8 +128,7 @@ fn restate(
         initial: calls.initial.clone(),
         ..*calls
     };
-    let CallVerdict::Invalid(mut restated) =
-        check_calls(&excerpt, BuiltIn::CasRegister, options).ok()?.verdict
+    let Verdict::Invalid(mut restated) = check_calls(&excerpt, BuiltIn::CasRegister, options).ok()?.verdict
     else {
         return None;
     };
@@ -145,5 +144,5 @@ fn restate(
     if restated.calls.iter().any(|call| as_writes.contains(call)) {
         restated.reason += "; a cas counts as a write here if its comparison is irrelevant";
     }
-    Some(CallVerdict::Invalid(restated))
+    Some(Verdict::Invalid(restated))
 }

@@ -1,29 +1,29 @@
 //! The results of checking a history of calls.
 
-use crate::budget::Undecided;
+use crate::Verdict;
 use crate::call::Calls;
 
 /// The result of checking a history of calls. Calls are given by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallReport {
     /// The verdict.
-    pub verdict: CallVerdict,
+    pub verdict: Verdict<CallsCounterexample>,
+    /// If the verdict is valid, an order of each object's calls that
+    /// [`BuiltIn::verify_orders`](super::BuiltIn::verify_orders) accepts.
+    pub orders: Vec<Vec<u32>>,
     /// The number of objects, each of which was checked separately.
     pub objects: usize,
 }
 
-/// The verdict for a history of calls.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CallVerdict {
-    /// Linearizable, with an order of each object's calls that
-    /// [`BuiltIn::verify_orders`](super::BuiltIn::verify_orders) accepts.
-    Valid(Vec<Vec<u32>>),
-    /// Not linearizable.
-    Invalid(Box<CallsCounterexample>),
-    /// A limit was reached.
-    Unknown(Undecided),
-    /// Two algorithms disagree on this object, which is a bug in this crate.
-    Disagreement(Option<String>),
+impl CallReport {
+    /// A report without orders.
+    pub(super) fn new(verdict: Verdict<CallsCounterexample>, objects: usize) -> Self {
+        Self {
+            verdict,
+            orders: Vec::new(),
+            objects,
+        }
+    }
 }
 
 /// Calls that show that a history is not linearizable.

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use super::cases;
 use super::generate::Choices;
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, CallVerdict, RuleVerdict, check_calls, check_registers, check_sequential};
+use crate::model::{BuiltIn, check_calls, check_registers, check_sequential};
 
 /// The value 0 is the initial one.
 #[derive(Clone, Copy, Debug)]
@@ -109,8 +110,8 @@ fn sequential_consistency_agrees_with_every_interleaving() {
             .unwrap()
             .verdict;
         match (&verdict, is_sequential(&ops)) {
-            (RuleVerdict::Valid, true) => valid += 1,
-            (RuleVerdict::Invalid(found), false) => {
+            (Verdict::Valid, true) => valid += 1,
+            (Verdict::Invalid(found), false) => {
                 let shown: Vec<Op> = found
                     .counterexample
                     .calls
@@ -143,7 +144,7 @@ fn registers_of_strings_agree_with_every_linearization() {
                     .verdict,
                 expected,
             ) {
-                (CallVerdict::Valid(_), true) | (CallVerdict::Invalid(_), false) => {}
+                (Verdict::Valid, true) | (Verdict::Invalid(_), false) => {}
                 (verdict, _) => panic!("seed {seed}: {verdict:?} {ops:#?}"),
             }
         }
@@ -223,7 +224,7 @@ fn thirty_clients_with_stale_reads_are_sequential() {
         let ops = execution(seed, (2_000, 30), shape, 4_000);
         assert_eq!(
             check_sequential(&calls(&ops), &limits()).unwrap().verdict,
-            RuleVerdict::Valid,
+            Verdict::Valid,
             "{shape:?}"
         );
     }
@@ -238,7 +239,7 @@ fn a_value_that_returns_more_often_than_it_was_written_is_found_among_thirty_cli
     for value in [101, 100, 101, 100] {
         append(&mut ops, 2, Some(value), None);
     }
-    let RuleVerdict::Invalid(found) = check_sequential(&calls(&ops), &limits()).unwrap().verdict else {
+    let Verdict::Invalid(found) = check_sequential(&calls(&ops), &limits()).unwrap().verdict else {
         panic!("100 was written only twice");
     };
     assert_eq!(found.counterexample.calls, Vec::from_iter(2_000..2_008));
@@ -253,7 +254,7 @@ fn a_hundred_clients_with_unique_strings_need_no_search() {
     };
     for check in [check_registers, check_calls] {
         let report = check(&calls(&ops), BuiltIn::CasRegister, &options).unwrap();
-        assert!(matches!(report.verdict, CallVerdict::Valid(_)), "{report:?}");
+        assert!(matches!(report.verdict, Verdict::Valid), "{report:?}");
     }
     let old = ops[500..]
         .iter()
@@ -261,7 +262,7 @@ fn a_hundred_clients_with_unique_strings_need_no_search() {
         .unwrap()
         .writes;
     append(&mut ops, 1, old, None);
-    let CallVerdict::Invalid(found) = check_registers(&calls(&ops), BuiltIn::CasRegister, &options)
+    let Verdict::Invalid(found) = check_registers(&calls(&ops), BuiltIn::CasRegister, &options)
         .unwrap()
         .verdict
     else {

@@ -3,10 +3,11 @@
 use super::generate::Choices;
 use super::objects::{Object, all, apply, at_first, possible_calls};
 use super::{beginning, cases, coverage};
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum};
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, CallVerdict, CallsCounterexample, DeadConfiguration, check_calls, decide_calls};
+use crate::model::{BuiltIn, CallsCounterexample, DeadConfiguration, check_calls, decide_calls};
 use crate::orders::OrdersEnd;
 
 /// A history that is linearizable by construction, and optionally corrupted. With `unique`, no element is inserted
@@ -255,13 +256,13 @@ fn all_models_agree_with_plain_objects() {
                 .all(|object| matches!(object.end, OrdersEnd::Linearizable));
             assert_eq!(holds, expected, "{model}, seed {seed}: {history:#?}");
             match report.verdict {
-                CallVerdict::Valid(orders) => {
+                Verdict::Valid => {
                     assert!(expected, "{model}, seed {seed}: {history:#?}");
-                    let verified = model.verify_orders(&history, &orders);
+                    let verified = model.verify_orders(&history, &report.orders);
                     assert_eq!(verified, Ok(Ok(())), "{model}, seed {seed}: {history:#?}");
                     valid += 1;
                 }
-                CallVerdict::Invalid(found) => {
+                Verdict::Invalid(found) => {
                     assert!(!expected, "{model}, seed {seed}: {found:#?}{history:#?}");
                     assert!(
                         found.minimal && found.verified,
@@ -342,7 +343,7 @@ fn linearizable_histories_get_no_explanation() {
                 let verdict = check_calls(&history, *model, &Options::default())
                     .unwrap()
                     .verdict;
-                let is_wrong = matches!(verdict, CallVerdict::Invalid(_));
+                let is_wrong = matches!(verdict, Verdict::Invalid(_));
                 assert!(is_wrong, "{model}, seed {seed}: {reasons:#?}{history:#?}");
             }
             assert!(

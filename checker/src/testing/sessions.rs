@@ -2,11 +2,12 @@
 
 use super::cases;
 use super::generate::Choices;
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum};
 use crate::consistency::Consistency;
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{RuleVerdict, check_sessions};
+use crate::model::check_sessions;
 
 /// All ops are concurrent. The op at position `n` writes `n + 1`, and 0 is the initial value.
 #[derive(Clone, Copy, Debug)]
@@ -134,16 +135,15 @@ fn session_guarantees_agree_with_every_order_of_the_writes() {
         ][seed as usize % 5];
         let report = check_sessions(&calls(&ops), model, &Options::default()).expect("they are registers");
         let found = match report.verdict {
-            RuleVerdict::Valid => 1,
-            RuleVerdict::Invalid(_) => 0,
-            RuleVerdict::Unknown(_) => 2,
+            Verdict::Valid => 1,
+            Verdict::Invalid(_) => 0,
+            Verdict::Unknown(_) => 2,
         };
         assert!(
             found == 2 || found == usize::from(holds(&ops, model, &mut vec![0])),
             "{model}, seed {seed}: {found} {ops:#?}"
         );
-        let cannot_refute =
-            matches!(&report.verdict, RuleVerdict::Unknown(why) if why.contains("cannot refute"));
+        let cannot_refute = matches!(&report.verdict, Verdict::Unknown(why) if why.contains("cannot refute"));
         assert!(
             !cannot_refute || holds(&ops, model, &mut vec![0]),
             "{model}, seed {seed}"

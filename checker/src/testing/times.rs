@@ -4,7 +4,7 @@ use crate::call::{Call, Calls, Datum};
 use crate::certificate::{certify, verify_registers};
 use crate::history::{Action, History, Key, Op, Outcome, ProcessId, Value};
 use crate::linearizable::{Options, check_linearizable};
-use crate::model::{BuiltIn, CallVerdict, check_calls};
+use crate::model::{BuiltIn, check_calls};
 use crate::orders::OrdersEnd;
 
 /// Too large for the algorithms to distinguish.
@@ -40,11 +40,9 @@ fn orders_and_validators_take_late_calls_as_the_check_does() {
     for model in [BuiltIn::Stack, BuiltIn::FifoQueue, BuiltIn::Queue] {
         let calls = calls();
         let report = check_calls(&calls, model, &Options::default()).expect("they are of the model");
-        let CallVerdict::Valid(orders) = &report.verdict else {
-            panic!("{model}: {report:?}");
-        };
-        assert_eq!(model.verify_orders(&calls, orders), Ok(Ok(())));
-        let certificate = model.certificate(&calls, &report.verdict);
+        assert!(report.verdict.is_valid(), "{model}: {report:?}");
+        assert_eq!(model.verify_orders(&calls, &report.orders), Ok(Ok(())));
+        let certificate = model.certificate(&calls, &report);
         let certificate = certificate
             .expect("they are of the model")
             .expect("it is a verdict");

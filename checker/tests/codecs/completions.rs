@@ -1,12 +1,13 @@
 //! What an op completes with: filled in, or refused where it contradicts the invocation.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::{Calls, Datum, Marks};
 use splitbrain_checker::certificate::{NoCertificate, certify};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls, check_rule};
+use splitbrain_checker::model::{BuiltIn, check_calls, check_rule};
 
 use super::{calls, read};
 
@@ -23,7 +24,7 @@ fn ops(ops: &[(&str, &str, &str)]) -> String {
 fn holds(calls: &Calls) -> bool {
     let model = BuiltIn::of_calls(calls).expect("the ops tell");
     let report = check_calls(calls, model, &Options::default()).unwrap_or_else(|bad| panic!("{bad}"));
-    matches!(report.verdict, CallVerdict::Valid(_))
+    matches!(report.verdict, Verdict::Valid)
 }
 
 #[test]

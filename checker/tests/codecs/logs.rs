@@ -1,9 +1,10 @@
 //! Jepsen's logs, old and new, and its `history.txt`.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::{Content, Format, Imported, read_from};
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 
 /// A write of 3 and a read, as Jepsen prints ops.
 fn events(seen: &str) -> Vec<String> {
@@ -28,7 +29,7 @@ fn holds(read: &Imported) -> bool {
     };
     let model = BuiltIn::of_calls(calls).expect("the ops tell");
     let report = check_calls(calls, model, &Options::default()).expect("they are registers");
-    matches!(report.verdict, CallVerdict::Valid(_))
+    matches!(report.verdict, Verdict::Valid)
 }
 
 /// The prefix that each version writes before an event, and unrelated lines between events.

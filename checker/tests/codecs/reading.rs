@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::{
     Content, Format, export_calls, read_bytes, read_file, read_from, to_registers,
 };
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::{Options, check_linearizable};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 
 use super::{JEPSEN, calls, exported, read};
 
@@ -353,7 +354,7 @@ fn a_named_process_is_a_client_if_it_invokes_or_completes() {
         .collect();
     assert_eq!(injectors, [":nemesis", "\"chaos\"", ":nemesis"]);
     let found = check_calls(&named, BuiltIn::Register, &Options::default()).unwrap();
-    assert!(matches!(found.verdict, CallVerdict::Invalid(_)), "{found:?}");
+    assert!(matches!(found.verdict, Verdict::Invalid(_)), "{found:?}");
     // JSON has no keywords: what was one is said to be lost.
     let losses = export_calls(&named, Format::ElleJson, Vec::new()).unwrap();
     assert!(losses[0].what.starts_with("the value types"), "{losses:?}");

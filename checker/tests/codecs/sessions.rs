@@ -1,9 +1,10 @@
 //! The formats of Plume, dbcop and Cobra, and the variants of Jepsen's that people write.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::{Content, Format, Imported, read_cobra, read_from};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, RuleVerdict, check_rule, check_sessions};
+use splitbrain_checker::model::{BuiltIn, check_rule, check_sessions};
 
 fn read(text: &str) -> Imported {
     read_from(text.as_bytes(), None, "h").unwrap_or_else(|error| panic!("{error}"))
@@ -70,9 +71,9 @@ fn the_sequential_rule_rejects_a_subkey_that_is_missing_after_one_was_found() {
             &Options::default(),
         )
         .unwrap();
-        assert_eq!(report.verdict == RuleVerdict::Valid, is_valid, "{results}");
+        assert_eq!(report.verdict == Verdict::Valid, is_valid, "{results}");
         assert_eq!(
-            matches!(report.verdict, RuleVerdict::Invalid(_)),
+            matches!(report.verdict, Verdict::Invalid(_)),
             !is_valid,
             "{results}"
         );
@@ -150,7 +151,7 @@ fn set_full_counts_the_outcome_of_each_element() {
         panic!("they are calls")
     };
     let report = check_rule(calls, read.marks(), BuiltIn::SetFull, &Options::default()).expect("it is a set");
-    assert!(matches!(&report.verdict, RuleVerdict::Invalid(found) if found.kind == "lost"));
+    assert!(matches!(&report.verdict, Verdict::Invalid(found) if found.kind == "lost"));
     for count in [
         ("stable", 2),
         ("stale", 1),
@@ -179,7 +180,7 @@ fn a_late_stale_read_has_a_short_counterexample() {
         panic!("they are calls")
     };
     let report = check_sessions(calls, Consistency::Session, &Options::default()).expect("it is a register");
-    let RuleVerdict::Invalid(found) = report.verdict else {
+    let Verdict::Invalid(found) = report.verdict else {
         panic!("the second read is stale")
     };
     assert_eq!(

@@ -1,9 +1,10 @@
 //! Values, and the keys that may be in them.
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Format};
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 
 use super::{calls, exported, read};
 
@@ -20,7 +21,7 @@ fn values_that_clojure_calls_equal_are_one_value_and_keep_their_form() {
 ";
     let read = calls(text, Format::JepsenEdn);
     let report = check_calls(&read, BuiltIn::CasRegister, &Options::default()).expect("they are registers");
-    assert!(matches!(report.verdict, CallVerdict::Valid(_)), "{report:?}");
+    assert!(matches!(report.verdict, Verdict::Valid), "{report:?}");
     let written = exported(&read, Format::JepsenEdn);
     for form in ["(1 2)}", " [1 2]}", "1.00]}", " 1.0}"] {
         assert!(written.contains(form), "{form} is not in {written}");
@@ -28,7 +29,7 @@ fn values_that_clojure_calls_equal_are_one_value_and_keep_their_form() {
     // Values of different kinds stay different.
     let other = calls(&text.replace(":value 1.0}", ":value 1}"), Format::JepsenEdn);
     let report = check_calls(&other, BuiltIn::CasRegister, &Options::default()).expect("they are registers");
-    assert!(matches!(report.verdict, CallVerdict::Invalid(_)), "{report:?}");
+    assert!(matches!(report.verdict, Verdict::Invalid(_)), "{report:?}");
 }
 
 #[test]
@@ -86,8 +87,8 @@ fn one_by_one(ops: &[(&str, &str, &str)]) -> Calls {
 fn holds(model: BuiltIn, ops: &[(&str, &str, &str)]) -> bool {
     let report = check_calls(&one_by_one(ops), model, &Options::default()).unwrap();
     match report.verdict {
-        CallVerdict::Valid(_) => true,
-        CallVerdict::Invalid(_) => false,
+        Verdict::Valid => true,
+        Verdict::Invalid(_) => false,
         other => panic!("{other:?}"),
     }
 }

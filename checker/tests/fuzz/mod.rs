@@ -18,8 +18,9 @@ use splitbrain_checker::codec::{
     Content, ExportError, Format, Imported, export, read_bytes, read_from, to_registers,
 };
 use splitbrain_checker::history::{History, Op, Problem};
+use splitbrain_checker::linearizable::UnknownReason;
 use splitbrain_checker::linearizable::{Options, Verdict, check_linearizable};
-use splitbrain_checker::model::{BuiltIn, CallVerdict, check_calls};
+use splitbrain_checker::model::{BuiltIn, check_calls};
 use splitbrain_checker::orders::OrdersEnd;
 
 use self::memory::most_held;
@@ -190,31 +191,34 @@ fn objects(calls: &Calls) {
         let Ok(report) = check_calls(calls, *model, &options()) else {
             continue;
         };
-        if let CallVerdict::Valid(orders) = &report.verdict {
+        if report.verdict.is_valid() {
             // A history that keeps a rule has no orders.
-            let verified = model.verify_orders(calls, orders);
+            let verified = model.verify_orders(calls, &report.orders);
             assert!(
                 model.has_rule() || verified == Ok(Ok(())),
                 "{model}: {verified:?}"
             );
         }
-        assert!(!matches!(report.verdict, CallVerdict::Disagreement(_)), "{model}");
+        assert!(
+            !matches!(
+                report.verdict,
+                Verdict::Unknown(UnknownReason::Disagreement { .. })
+            ),
+            "{model}"
+        );
         let orders = model
             .find_orders(calls, &options())
             .expect("the check took the calls");
         let is_stuck = orders
             .iter()
             .any(|found| matches!(found.end, OrdersEnd::Stuck(_)));
-        assert!(
-            !is_stuck || !matches!(report.verdict, CallVerdict::Valid(_)),
-            "{model}"
-        );
+        assert!(!is_stuck || !matches!(report.verdict, Verdict::Valid), "{model}");
         if *model == BuiltIn::CasRegister
             && let Some(history) = to_registers(calls)
         {
             let other = check_linearizable(&history, &options()).verdict;
             match (&report.verdict, &other) {
-                (CallVerdict::Valid(_), Verdict::Invalid(_)) | (CallVerdict::Invalid(_), Verdict::Valid) => {
+                (Verdict::Valid, Verdict::Invalid(_)) | (Verdict::Invalid(_), Verdict::Valid) => {
                     panic!("two algorithms disagree: {:?}, {other:?}", report.verdict)
                 }
                 _ => {}

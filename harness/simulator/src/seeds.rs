@@ -7,6 +7,7 @@ use std::sync::{Mutex, Once};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::history::History;
 use splitbrain_consensus::sim::{Failure, Nemesis, Outcome, SimConfig, features};
 use splitbrain_reports::results::Counterexample;
@@ -16,7 +17,7 @@ use super::guided::Guide;
 use super::protocols::{CLOCK_DRIFT_PPM, SimulatedSystem};
 use super::recording::Invocation;
 use super::recording::Recording;
-use super::verdict::{CheckedHistory, Verdict, check};
+use super::verdict::{CheckedHistory, check};
 use crate::config::unpromised;
 
 thread_local! {

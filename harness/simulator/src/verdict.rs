@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
@@ -19,17 +20,6 @@ use crate::units::Span;
 /// Simulated histories are short, so a check that takes this long is stuck.
 const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// The checker's verdict on a simulated run.
-#[derive(Clone, Debug)]
-pub(super) enum Verdict {
-    /// Every claim held.
-    Valid,
-    /// A claim was violated.
-    Invalid(Box<Counterexample>),
-    /// The check was inconclusive.
-    Unknown(String),
-}
-
 /// The history of a run, with its verdict.
 pub(super) struct CheckedHistory {
     /// The operations, with the fields that they share with register operations.
@@ -37,7 +27,7 @@ pub(super) struct CheckedHistory {
     /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: Verdict<Counterexample, String>,
 }
 
 /// The name of the history in error messages.
@@ -93,7 +83,11 @@ pub(super) fn check(
 }
 
 /// Checks the read modes in the same groups as a real run.
-fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Option<&str>) -> Verdict {
+fn first_violation(
+    run: &RunHistory<'_>,
+    client_config: &ClientConfig,
+    claim: Option<&str>,
+) -> Verdict<Counterexample, String> {
     let checker = run.checker(Context {
         modes: &[],
         versions: Some(client_config.versions),

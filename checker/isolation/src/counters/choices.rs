@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::model::BadCall;
 
@@ -10,7 +11,7 @@ use crate::anomaly::{Anomalies, AnomalyKind};
 use crate::level::Level;
 use crate::limits::Limits;
 use crate::micro_ops::{MicroOp, MicroOpKind};
-use crate::report::{LevelVerdict, Report, check_traceable};
+use crate::report::{Report, check_traceable};
 
 /// The maximum number of increments of a counter.
 const INCREMENTS_MAX: usize = 12;
@@ -46,7 +47,7 @@ pub(super) fn check(
             way /= sets.len();
         }
         let report = check_traceable(&counted.with(&ops), requested, limits)?;
-        if report.levels_with(LevelVerdict::Held).len() == requested.len() {
+        if report.levels_with(ClaimVerdict::Valid).len() == requested.len() {
             return Ok(Some(report));
         }
         reports.push(report);
@@ -105,21 +106,21 @@ fn sets(counter: &Counter, sum: i128) -> Option<Vec<Datum>> {
 fn best_of(reports: &[Report]) -> Option<Report> {
     let mut best = reports
         .iter()
-        .min_by_key(|report| report.levels_with(LevelVerdict::Violated).len())?
+        .min_by_key(|report| report.levels_with(ClaimVerdict::Invalid).len())?
         .clone();
     if reports.len() == 1 {
         return Some(best);
     }
     for (level, verdict) in &mut best.levels {
-        let is_in_some = |requested: &LevelVerdict| {
+        let is_in_some = |requested: &ClaimVerdict| {
             reports
                 .iter()
                 .any(|report| report.verdict(*level) == Some(*requested))
         };
-        *verdict = [LevelVerdict::Held, LevelVerdict::Undecided]
+        *verdict = [ClaimVerdict::Valid, ClaimVerdict::Unknown]
             .into_iter()
             .find(is_in_some)
-            .unwrap_or(LevelVerdict::Violated);
+            .unwrap_or(ClaimVerdict::Invalid);
     }
     best.limit = reports.iter().find_map(|report| report.limit.clone());
     let mut anomalies = Anomalies::default();

@@ -12,6 +12,7 @@ mod serial;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::BadCall;
@@ -22,7 +23,7 @@ use crate::level::{Isolation, Level};
 use crate::limits::Limits;
 use crate::messages::shown;
 use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops};
-use crate::report::{LevelVerdict, Report, check_traceable};
+use crate::report::{Report, check_traceable};
 use crate::txns::bad_call;
 
 const UNCLEAR: &str = "a sum does not identify the increments that it includes; append to a list instead, or write a register \
@@ -73,8 +74,8 @@ pub(crate) fn check(calls: &Calls, requested: &[Level], limits: &Limits) -> Resu
         let above = decide(&checked_as(Isolation::ReadAtomic))?;
         for ((checked, (_, above)), level) in report.levels.iter_mut().zip(above.levels).zip(requested) {
             checked.0 = *level;
-            if needs_order(level) && checked.1 == LevelVerdict::Held && above != LevelVerdict::Held {
-                checked.1 = LevelVerdict::Undecided;
+            if needs_order(level) && checked.1 == ClaimVerdict::Valid && above != ClaimVerdict::Valid {
+                checked.1 = ClaimVerdict::Unknown;
                 report.unclear.get_or_insert_with(|| UNORDERED.to_owned());
             }
         }
@@ -245,11 +246,11 @@ impl<'a> Counted<'a> {
         }
         for (level, verdict) in &mut report.levels {
             if is_violated(level, &found) {
-                *verdict = LevelVerdict::Violated;
+                *verdict = ClaimVerdict::Invalid;
             } else if is_serial {
-                *verdict = LevelVerdict::Held;
-            } else if *verdict == LevelVerdict::Held {
-                *verdict = LevelVerdict::Undecided;
+                *verdict = ClaimVerdict::Valid;
+            } else if *verdict == ClaimVerdict::Valid {
+                *verdict = ClaimVerdict::Unknown;
                 report.unclear.get_or_insert_with(|| match found.first() {
                     Some(anomaly) => format!(
                         "it is not strictly serializable ({}), and {UNCLEAR}",

@@ -1,3 +1,4 @@
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::codec::edn_value;
 
@@ -6,7 +7,7 @@ use crate::limits::Limits;
 use crate::micro_ops::{MicroOp, MicroOpKind, micro_ops, sequence};
 use crate::testing::cases::{calls, expect, found};
 use crate::testing::generate::{Objects, history};
-use crate::{Level, LevelVerdict, Options, check_levels, testing};
+use crate::{Level, Options, check_levels, testing};
 
 #[test]
 fn sums_are_decomposed_to_violate_the_fewest_levels() {
@@ -49,7 +50,7 @@ fn a_long_history_does_not_pass_against_its_versions() {
     let lines = "[[:w :x 1 1]]\n[[:w :x 1 2] [:inc :y 1]]\n[[:r :x 1 1] [:r :y 1] [:r :z 0]]\n".to_owned()
         + &"[[:inc :z 1]]\n".repeat(13);
     let report = check_levels(&calls(&lines), &Options::default()).unwrap();
-    assert_eq!(report.verdict(Level::STRICT), Some(LevelVerdict::Undecided));
+    assert_eq!(report.verdict(Level::STRICT), Some(ClaimVerdict::Unknown));
 }
 
 #[test]
@@ -142,22 +143,22 @@ fn verdicts_on_long_histories_agree_with_exhaustive_search() {
         for (level, verdict) in &exact.levels {
             let found = long.verdict(*level).unwrap();
             assert!(
-                found == *verdict || found == LevelVerdict::Undecided,
+                found == *verdict || found == ClaimVerdict::Unknown,
                 "{level} of {seed}: {long:?}"
             );
             let is_reported = exact.anomalies.iter().any(|anomaly| anomaly.breaks(*level));
             assert_eq!(
                 is_reported,
-                *verdict == LevelVerdict::Violated,
+                *verdict == ClaimVerdict::Invalid,
                 "{level} of {seed}"
             );
             // A sum carries less information than the list.
             assert!(
-                of_lists.verdict(*level) == Some(LevelVerdict::Violated) || *verdict == LevelVerdict::Held,
+                of_lists.verdict(*level) == Some(ClaimVerdict::Invalid) || *verdict == ClaimVerdict::Valid,
                 "{level} of {seed}"
             );
         }
-        violated += u64::from(long.levels_with(LevelVerdict::Violated).len() > 1);
+        violated += u64::from(long.levels_with(ClaimVerdict::Invalid).len() > 1);
     }
     assert!(
         violated > testing::cases(300) / 10,

@@ -1,11 +1,12 @@
 //! Compares the level checks with three other algorithms, and strict serializability with the linearizability search.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::linearizable::Options as SearchOptions;
 use splitbrain_checker::model::{BuiltIn, decide_calls};
 
 use super::generate::{Objects, garble, history};
 use super::{Shown, Txn, brute_force, calls, cases, clauses, visible};
-use crate::{Level, LevelVerdict, Options, check_level, check_levels};
+use crate::{Level, Options, check_level, check_levels};
 
 fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
     let calls = calls(txns);
@@ -23,9 +24,9 @@ fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
     }
     for level in &all {
         let expected = if held.contains(level) {
-            LevelVerdict::Held
+            ClaimVerdict::Valid
         } else {
-            LevelVerdict::Violated
+            ClaimVerdict::Invalid
         };
         let found = report.verdict(*level);
         assert_eq!(
@@ -91,9 +92,9 @@ fn strict_serializability_is_that_of_the_search() {
             let searched =
                 decide_calls(&calls, model, &SearchOptions::default()).expect("they are of the model");
             let expected = if searched.expect("they are few") {
-                LevelVerdict::Held
+                ClaimVerdict::Valid
             } else {
-                LevelVerdict::Violated
+                ClaimVerdict::Invalid
             };
             assert_eq!(
                 found.verdict(Level::STRICT),
@@ -101,7 +102,7 @@ fn strict_serializability_is_that_of_the_search() {
                 "{objects:?} {seed}\n{}",
                 Shown(&txns)
             );
-            held += u64::from(expected == LevelVerdict::Held);
+            held += u64::from(expected == ClaimVerdict::Valid);
         }
     }
     // Else the test would say little.

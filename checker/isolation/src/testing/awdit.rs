@@ -1,10 +1,11 @@
 //! The small histories with which AWDIT (Møldrup and Pavlogiannis, <https://github.com/lassemoldrup/AWDIT>) tests
 //! itself, rewritten, with the verdicts that it expects.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 
-use crate::{Level, LevelVerdict, Options, check_levels};
+use crate::{Level, Options, check_levels};
 
 /// Its levels by their names here, the weakest first.
 const LEVELS: [&str; 3] = [
@@ -95,9 +96,9 @@ fn verdicts_are_those_of_awdit() {
         for (at, level) in LEVELS.iter().enumerate() {
             let level: Level = level.parse().expect("a level");
             let expected = if at < held {
-                LevelVerdict::Held
+                ClaimVerdict::Valid
             } else {
-                LevelVerdict::Violated
+                ClaimVerdict::Invalid
             };
             assert_eq!(report.verdict(level), Some(expected), "{name}: {level}");
         }
@@ -114,7 +115,7 @@ fn rereading_the_initial_value_is_a_violation() {
     for (level, expected) in
         LEVELS
             .iter()
-            .zip([LevelVerdict::Held, LevelVerdict::Held, LevelVerdict::Violated])
+            .zip([ClaimVerdict::Valid, ClaimVerdict::Valid, ClaimVerdict::Invalid])
     {
         let level: Level = level.parse().expect("a level");
         assert_eq!(report.verdict(level), Some(expected), "{level}");

@@ -149,7 +149,7 @@ fn a_read_with_another_version_than_its_write_proves_nothing() {
     let report = check("[[:w :x 1 5]]\n[[:r :x 1 99]]");
     assert_eq!(
         report.verdict(crate::Level::STRICT),
-        Some(crate::LevelVerdict::Undecided)
+        Some(splitbrain_checker::ClaimVerdict::Unknown)
     );
 }
 

@@ -1,11 +1,12 @@
 //! Histories that are read into flat arrays, against the same read as calls.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::codec::{Content, Format, read_bytes, read_transactions};
 use splitbrain_checker::history::Outcome;
 
 use super::generate::{Objects, garble, history};
 use super::{TestOp, Txn, cases};
-use crate::{Level, LevelVerdict, Options, check_level, check_transactions};
+use crate::{Level, Options, check_level, check_transactions};
 
 /// The events of a history, as Jepsen writes them.
 fn text(txns: &[Txn]) -> String {
@@ -62,7 +63,7 @@ fn flat_histories_get_the_same_verdicts_as_calls() {
             assert_eq!(found.groups, expected.groups, "{text}");
             let is_reported = found.anomalies.iter().any(|anomaly| anomaly.breaks(level));
             assert_eq!(
-                found.verdict(level) == Some(LevelVerdict::Violated),
+                found.verdict(level) == Some(ClaimVerdict::Invalid),
                 is_reported,
                 "{level}\n{text}"
             );

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::history::Outcome;
 
 use super::{TestOp, Txn, calls};
@@ -12,7 +13,7 @@ use crate::graph::{Kind, Kinds};
 use crate::limits::Limits;
 use crate::observe::observe;
 use crate::txns::Txns;
-use crate::{Level, LevelVerdict, Options, check_level, check_levels};
+use crate::{Level, Options, check_level, check_levels};
 
 /// Transactions one after the other, each in a process of its own, which read a register and write another.
 fn serial(count: i64) -> Vec<Txn> {
@@ -43,7 +44,7 @@ fn many_sessions_cost_no_more_than_few() {
     // All transactions are on one chain, so that once through the graph is enough.
     assert_eq!(inferred.work, graph.len() + graph.edges());
     let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
-    assert_eq!(report.verdict(Level::STRICT), Some(LevelVerdict::Held));
+    assert_eq!(report.verdict(Level::STRICT), Some(ClaimVerdict::Valid));
     assert_eq!(report.limit, None);
 }
 
@@ -86,7 +87,7 @@ fn many_sessions_are_serializable_though_one_read_is_stale() {
     let report = check_level(&calls(&txns), level, &Options::default()).unwrap();
     assert_eq!(
         report.verdict(level),
-        Some(LevelVerdict::Held),
+        Some(ClaimVerdict::Valid),
         "{:?}",
         report.limit
     );
@@ -105,7 +106,7 @@ fn the_limit_that_was_reached_is_named() {
     };
     for (options, expected) in [(no_time, "time limit"), (no_memory, "memory limit")] {
         let report = check_levels(&calls, &options).unwrap();
-        let is_open = |(_, verdict): &(Level, LevelVerdict)| *verdict == LevelVerdict::Undecided;
+        let is_open = |(_, verdict): &(Level, ClaimVerdict)| *verdict == ClaimVerdict::Unknown;
         assert!(report.levels.iter().all(is_open), "{report:?}");
         assert!(report.limit.unwrap().contains(expected));
     }
@@ -118,8 +119,8 @@ fn reads_of_incomplete_transactions_are_ignored() {
     let read = |result: &str| splitbrain_checker::codec::edn_value(result);
     calls.calls[9].argument = read("[[:r 0 nil]]").unwrap();
     for (result, expected) in [
-        (None, LevelVerdict::Held),
-        (read("[[:r 0 nil]]"), LevelVerdict::Violated),
+        (None, ClaimVerdict::Valid),
+        (read("[[:r 0 nil]]"), ClaimVerdict::Invalid),
     ] {
         calls.calls[9].answer = result;
         let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();

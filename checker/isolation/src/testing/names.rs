@@ -2,7 +2,8 @@
 
 use super::generate::{Objects, history};
 use super::{Shown, calls, cases};
-use crate::{Anomaly, Level, LevelVerdict, Options, check_level, check_levels};
+use crate::{Anomaly, Level, Options, check_level, check_levels};
+use splitbrain_checker::ClaimVerdict;
 
 /// Adya's names for a cycle of these dependencies, with Elle's suffix.
 fn names(edges: &[&str]) -> Vec<String> {
@@ -44,7 +45,7 @@ fn every_printed_cycle_is_of_the_named_kind() {
             let is_true = all
                 .levels
                 .iter()
-                .all(|(level, verdict)| !anomaly.breaks(*level) || *verdict == LevelVerdict::Violated);
+                .all(|(level, verdict)| !anomaly.breaks(*level) || *verdict == ClaimVerdict::Invalid);
             assert!(
                 is_right && is_true,
                 "{level}, seed {seed}: {anomaly:#?}\n{}",

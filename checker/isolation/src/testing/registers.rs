@@ -4,12 +4,13 @@ use std::fmt::Write;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::codec::{Transactions, read_plume};
 
 use super::cases;
 use crate::limits::Limits;
-use crate::{Isolation, Level, LevelVerdict, Options, Order, check_level, check_transactions, quick};
+use crate::{Isolation, Level, Options, Order, check_level, check_transactions, quick};
 
 const KEYS: usize = 4;
 
@@ -45,7 +46,7 @@ fn text(seed: u64, count: usize, sessions: usize, lag: usize, odd: usize) -> Str
     text
 }
 
-fn verdict(txns: &Transactions, level: Level) -> Option<LevelVerdict> {
+fn verdict(txns: &Transactions, level: Level) -> Option<ClaimVerdict> {
     check_transactions(txns, level, &Options::default())?.verdict(level)
 }
 
@@ -58,8 +59,8 @@ fn is_held(txns: &Transactions, level: Level) -> bool {
     };
     let report = check_level(&calls, level, &Options::default()).expect("they are transactions");
     match report.verdict(level) {
-        Some(LevelVerdict::Held) => true,
-        Some(LevelVerdict::Violated) => false,
+        Some(ClaimVerdict::Valid) => true,
+        Some(ClaimVerdict::Invalid) => false,
         other => panic!("{level} is {other:?}"),
     }
 }
@@ -105,7 +106,7 @@ fn long_sessions_are_causal_unless_a_read_is_non_monotonic() {
     for txn in 0..COUNT {
         writeln!(text, "w(0,{0},0,{txn})", txn + 1).expect("it is memory");
     }
-    for (read, expected) in [(COUNT, LevelVerdict::Held), (COUNT - 1, LevelVerdict::Violated)] {
+    for (read, expected) in [(COUNT, ClaimVerdict::Valid), (COUNT - 1, ClaimVerdict::Invalid)] {
         let text = format!("{text}r(0,{COUNT},1,{COUNT})\nr(0,{read},1,{})\n", COUNT + 1);
         let txns = read_plume(text.as_bytes()).expect("it is of the format");
         assert_eq!(verdict(&txns, level), Some(expected));

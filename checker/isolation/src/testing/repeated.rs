@@ -1,11 +1,12 @@
 //! Histories with repeated values and deletes, against the search of the checker and against the same history with unique values.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::linearizable::Options as SearchOptions;
 use splitbrain_checker::model::{BuiltIn, decide_calls};
 
 use super::generate::{Objects, history};
 use super::{Shown, TestOp, calls, cases};
-use crate::{Level, LevelVerdict, Options, check_levels};
+use crate::{Level, Options, check_levels};
 
 #[test]
 fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
@@ -24,10 +25,10 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
         let mut calls = calls(&txns);
         calls.initial = Some(splitbrain_checker::call::Datum::Int(0));
         let report = check_levels(&calls, &Options::default()).expect("they are transactions");
-        for level in unique.levels_with(LevelVerdict::Held) {
+        for level in unique.levels_with(ClaimVerdict::Valid) {
             assert_ne!(
                 report.verdict(level),
-                Some(LevelVerdict::Violated),
+                Some(ClaimVerdict::Invalid),
                 "{level}, seed {seed}\n{}",
                 Shown(&txns)
             );
@@ -35,22 +36,22 @@ fn repeated_values_are_decided_as_by_the_search_and_lose_no_level() {
         for anomaly in &report.anomalies {
             assert!(
                 !report
-                    .levels_with(LevelVerdict::Held)
+                    .levels_with(ClaimVerdict::Valid)
                     .iter()
                     .any(|level| anomaly.breaks(*level)),
                 "seed {seed}"
             );
         }
         let holds = decide_calls(&calls, BuiltIn::MultiRegister, &SearchOptions::default());
-        if let Some(verdict @ (LevelVerdict::Held | LevelVerdict::Violated)) = report.verdict(Level::STRICT) {
+        if let Some(verdict @ (ClaimVerdict::Valid | ClaimVerdict::Invalid)) = report.verdict(Level::STRICT) {
             assert_eq!(
                 holds,
-                Ok(Ok(verdict == LevelVerdict::Held)),
+                Ok(Ok(verdict == ClaimVerdict::Valid)),
                 "seed {seed}\n{}",
                 Shown(&txns)
             );
             decided += 1;
-            violated += u64::from(verdict == LevelVerdict::Violated);
+            violated += u64::from(verdict == ClaimVerdict::Invalid);
         }
     }
     assert!(

@@ -1,11 +1,12 @@
 //! The validator of witnesses as one more opinion: it accepts a proof of each verdict, and none of the opposite.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Calls, Datum};
 
 use super::execution::{done, permutations};
 use super::generate::{Objects, garble, history};
 use super::{Shown, Txn, calls, cases};
-use crate::{Level, LevelVerdict, Options, Proof, Refusal, check_level, prove};
+use crate::{Level, Options, Proof, Refusal, check_level, prove};
 
 /// Returns whether the level held.
 fn compare(calls: &Calls, txns: &[Txn], level: Level) -> bool {
@@ -21,7 +22,7 @@ fn compare(calls: &Calls, txns: &[Txn], level: Level) -> bool {
     if let Err(why) = prove(calls, &report, level, &options) {
         panic!("{why}: {}\n{report:?}", about());
     }
-    let is_held = report.verdict(level) == Some(LevelVerdict::Held);
+    let is_held = report.verdict(level) == Some(ClaimVerdict::Valid);
     let numbers = |txns: Vec<usize>| txns.into_iter().map(|txn| txn as u32).collect();
     let opposite: Vec<Proof> = match is_held {
         true => {

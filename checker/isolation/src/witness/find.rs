@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Calls;
 
 use super::Proof;
@@ -14,7 +15,7 @@ use crate::level::{Isolation, Level, Order};
 use crate::limits::{LimitExceeded, Limits, Options};
 use crate::naming::fewest;
 use crate::observe::observe;
-use crate::report::{LevelVerdict, Report};
+use crate::report::Report;
 use crate::txns::Txns;
 
 /// Builds a proof of the verdict in `report` for `level`. It is returned only if [`Proof::validate`] accepts it.
@@ -40,10 +41,10 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
         report.verdict(level),
         anomalies.min_by_key(|anomaly| is_cycle(anomaly)),
     ) {
-        (Some(LevelVerdict::Held), _) => Proof::Valid {
+        (Some(ClaimVerdict::Valid), _) => Proof::Valid {
             commits: commits(&facts, level, &limits).map_err(|exceeded| exceeded.to_string())?,
         },
-        (Some(LevelVerdict::Violated), Some(anomaly)) => Proof::Invalid {
+        (Some(ClaimVerdict::Invalid), Some(anomaly)) => Proof::Invalid {
             transactions: match is_cycle(anomaly)
                 .then(|| fewest(&facts, &anomaly.calls, level, &limits, usize::MAX))
                 .flatten()

@@ -1,7 +1,8 @@
 //! The findings of a rule: counts, violations by type with one example each, and reasons for an unknown
 //! verdict.
 
-use super::{RuleReport, RuleVerdict, Violation};
+use super::{RuleReport, Violation};
+use crate::Verdict;
 use crate::call::Datum;
 use crate::model::{BuiltIn, CallsCounterexample};
 
@@ -122,7 +123,7 @@ impl Findings {
                 let mut calls = example.calls;
                 calls.sort_unstable();
                 calls.dedup();
-                RuleVerdict::Invalid(Box::new(Violation {
+                Verdict::Invalid(Box::new(Violation {
                     kind,
                     allowed_by: example.allowed_by,
                     counterexample: CallsCounterexample {
@@ -136,8 +137,8 @@ impl Findings {
                     },
                 }))
             }
-            (None, Some(why)) => RuleVerdict::Unknown(why),
-            (None, None) => RuleVerdict::Valid,
+            (None, Some(why)) => Verdict::Unknown(why),
+            (None, None) => Verdict::Valid,
         };
         RuleReport {
             verdict,

@@ -48,11 +48,12 @@ pub(super) use watch::check as watch;
 
 use super::BuiltIn;
 use super::lower::BadCall;
-use super::report::{CallReport, CallVerdict, CallsCounterexample};
+use super::report::{CallReport, CallsCounterexample};
+use crate::Verdict;
 use crate::budget::{Budget, LimitExceeded, Undecided};
 use crate::call::{Calls, Datum, Marks};
 use crate::consistency::Consistency;
-use crate::linearizable::Options;
+use crate::linearizable::{Options, UnknownReason};
 
 /// The reason for an unknown verdict if a violation depends on times that were adjusted.
 const UNSORTED: &str = "a lease may have had the wrong duration, but the timestamps are not monotonic; sort the events by `:time`";
@@ -61,24 +62,13 @@ const UNSORTED: &str = "a lease may have had the wrong duration, but the timesta
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleReport {
     /// The verdict.
-    pub verdict: RuleVerdict,
+    pub verdict: Verdict<Violation, String>,
     /// The number of objects in the history.
     pub objects: usize,
     /// Named counts in display order: the acknowledged operations, then each kind of anomaly.
     pub counts: Vec<(&'static str, u64)>,
     /// Limitations of a valid verdict, one sentence each.
     pub warnings: Vec<String>,
-}
-
-/// The verdict of a rule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RuleVerdict {
-    /// The rule holds.
-    Valid,
-    /// The rule is violated.
-    Invalid(Box<Violation>),
-    /// The history is inconclusive, or a limit was reached. Contains the reason.
-    Unknown(String),
 }
 
 /// A violation of a rule.
@@ -250,7 +240,7 @@ fn run(
 pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Result<RuleReport, BadCall> {
     let why = match result {
         Ok(report) if is_empty => {
-            let verdict = RuleVerdict::Unknown("there are no ops to check".to_owned());
+            let verdict = Verdict::Unknown("there are no ops to check".to_owned());
             return Ok(RuleReport { verdict, ..report });
         }
         Ok(report) => return Ok(report),
@@ -259,7 +249,7 @@ pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Resu
         Err(Stop::Unreadable) => "the history could not be read".to_owned(),
     };
     Ok(RuleReport {
-        verdict: RuleVerdict::Unknown(why),
+        verdict: Verdict::Unknown(why),
         objects: 1,
         counts: Vec::new(),
         warnings: Vec::new(),
@@ -271,14 +261,14 @@ pub(super) fn conclude(result: Result<RuleReport, Stop>, is_empty: bool) -> Resu
 pub(super) fn as_calls(report: RuleReport) -> CallReport {
     let RuleReport { verdict, objects, .. } = report;
     let verdict = match verdict {
-        RuleVerdict::Valid => CallVerdict::Valid(Vec::new()),
-        RuleVerdict::Invalid(violation) => CallVerdict::Invalid(Box::new(violation.counterexample)),
-        RuleVerdict::Unknown(_) => CallVerdict::Unknown(Undecided {
+        Verdict::Valid => Verdict::Valid,
+        Verdict::Invalid(violation) => Verdict::Invalid(Box::new(violation.counterexample)),
+        Verdict::Unknown(_) => Verdict::Unknown(UnknownReason::LimitExceeded(Undecided {
             exceeded: LimitExceeded::Inconclusive,
             objects,
             of: objects,
             furthest: None,
-        }),
+        })),
     };
-    CallReport { verdict, objects }
+    CallReport::new(verdict, objects)
 }

@@ -11,7 +11,8 @@ use std::ops::ControlFlow;
 
 use rustc_hash::FxHashMap;
 
-use super::{Example, Findings, RuleInput, RuleReport, RuleVerdict, Stop};
+use super::{Example, Findings, RuleInput, RuleReport, Stop};
+use crate::Verdict;
 use crate::call::{Call, Datum};
 use crate::consistency::Consistency;
 use crate::consistency::causality::{self, Event};
@@ -63,11 +64,10 @@ pub(super) fn check(input: &RuleInput<'_>, model: Consistency) -> Result<RuleRep
         _ => return Ok(report),
     };
     let has = |guarantee| guarantee == model || assumed.contains(&guarantee);
-    if report.verdict == RuleVerdict::Valid
-        && let RuleVerdict::Invalid(found) =
-            check_all(input, &has, assumed.contains(&C::MonotonicReads))?.verdict
+    if report.verdict == Verdict::Valid
+        && let Verdict::Invalid(found) = check_all(input, &has, assumed.contains(&C::MonotonicReads))?.verdict
     {
-        report.verdict = RuleVerdict::Unknown(format!(
+        report.verdict = Verdict::Unknown(format!(
             "reads without versions cannot refute `{model}` by itself, but they violate `session`: {}; report \
              a version with each value, or check `session`",
             found.counterexample.reason

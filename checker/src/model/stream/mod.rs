@@ -16,7 +16,8 @@ use std::ops::ControlFlow;
 pub use windows::Window;
 
 use super::rules::{self, RuleInput, Source, Stop};
-use super::{BuiltIn, RuleReport, RuleVerdict};
+use super::{BuiltIn, RuleReport};
+use crate::Verdict;
 use crate::budget::Budget;
 use crate::call::{Call, Calls, Datum};
 use crate::codec::{Entry, Imported, Stream};
@@ -107,7 +108,7 @@ impl<'a> Selection<'a> {
                 .error((bad.event + 1, Problem::Shape(bad.to_string())))
         })?;
         let mut shown = Loaded::default();
-        if let RuleVerdict::Invalid(violation) = &mut report.verdict {
+        if let Verdict::Invalid(violation) = &mut report.verdict {
             let found = &mut violation.counterexample;
             shown.positions.clone_from(&found.calls);
             shown.calls = self.calls_at(&found.calls)?;

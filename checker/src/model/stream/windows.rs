@@ -18,7 +18,7 @@ use crate::history::{Outcome, ReadError};
 use crate::linearizable::Options;
 use crate::model::lower::ok_result;
 use crate::model::set::is_read;
-use crate::model::{BuiltIn, CallVerdict, check_calls};
+use crate::model::{BuiltIn, check_calls};
 
 /// Beyond this number, the oldest indeterminate calls are assumed to have had no effect.
 const INDETERMINATE_MAX: usize = 16_384;
@@ -218,9 +218,8 @@ impl Windows {
             initial: self.settled.initial(),
             ..Calls::default()
         };
-        let CallVerdict::Valid(orders) = check_calls(&calls, self.model, &self.options).ok()?.verdict else {
-            return None;
-        };
+        let report = check_calls(&calls, self.model, &self.options).ok()?;
+        let orders = report.verdict.is_valid().then_some(report.orders)?;
         let positions: Vec<u32> = self.calls.keys().copied().collect();
         let order = orders.iter().flatten();
         let order = order.filter_map(|at| Some(positions[(*at as usize).checked_sub(skipped)?]));

@@ -11,12 +11,13 @@ use super::models::{brute, sample};
 use super::objects::all;
 use super::show;
 use super::{cases, coverage};
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum};
 use crate::certificate::{Certificate, Counted, Linearization, Proof, Refusal, certify, verify_registers};
 use crate::counterexample::{Counterexample, EvidenceOp, Weakening};
 use crate::history::{Action, History, Key, Op, OpIndex, Outcome, ProcessId, Value};
 use crate::linearizable::{Options, check_linearizable};
-use crate::model::{BuiltIn, CallVerdict, Model, OrderError, TimedOp, check_calls, validate};
+use crate::model::{BuiltIn, Model, OrderError, TimedOp, check_calls, validate};
 
 /// So many changes are made to each certificate.
 const CHANGES: u64 = 12;
@@ -186,13 +187,8 @@ fn certificates_about_calls_are_accepted_unless_they_are_changed() {
             let all: Vec<&Call> = calls.calls.iter().collect();
             let expected = brute(*model, &all, calls.initial.as_ref());
             let report = check_calls(&calls, *model, &Options::default()).expect("they are the model's");
-            assert!(!matches!(
-                report.verdict,
-                CallVerdict::Unknown(_) | CallVerdict::Disagreement(_)
-            ));
-            let certificate = model
-                .certificate(&calls, &report.verdict)
-                .expect("they are the model's");
+            assert!(!matches!(report.verdict, Verdict::Unknown(_)));
+            let certificate = model.certificate(&calls, &report).expect("they are the model's");
             let certificate = certificate.expect("there is a verdict");
             let verify = |certificate: &Certificate| {
                 model
@@ -204,7 +200,7 @@ fn certificates_about_calls_are_accepted_unless_they_are_changed() {
             let is_valid = matches!(certificate, Certificate::Valid { .. });
             assert_eq!(is_valid, expected, "{}", about());
             *(if is_valid { &mut valid } else { &mut invalid }) += 1;
-            if let CallVerdict::Invalid(found) = &report.verdict {
+            if let Verdict::Invalid(found) = &report.verdict {
                 assert!(
                     found.minimal && found.calls.contains(&found.culprit),
                     "{}",
@@ -459,14 +455,14 @@ fn a_stale_read_of_a_long_list_is_shown_by_a_few_transactions() {
         ..Calls::default()
     };
     let report = check_calls(&calls, BuiltIn::ListAppend, &Options::default()).unwrap();
-    let CallVerdict::Invalid(found) = &report.verdict else {
+    let Verdict::Invalid(found) = &report.verdict else {
         panic!("{:?}", report.verdict);
     };
     assert!(
         found.minimal && found.verified && found.calls.len() <= 2,
         "{found:#?}"
     );
-    let certificate = BuiltIn::ListAppend.certificate(&calls, &report.verdict).unwrap();
+    let certificate = BuiltIn::ListAppend.certificate(&calls, &report).unwrap();
     let verified = BuiltIn::ListAppend.verify_certificate(&calls, &certificate.unwrap());
     assert_eq!(verified, Ok(Ok(())));
 }

@@ -5,9 +5,10 @@ mod leases;
 
 use std::fmt::Write as _;
 
+use crate::Verdict;
 use crate::codec::{Content, Format, read_bytes};
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, CallVerdict, RuleReport, RuleVerdict, check_calls, check_eventual, check_rule};
+use crate::model::{BuiltIn, RuleReport, check_calls, check_eventual, check_rule};
 
 /// An op whose invocation has the value `requested`.
 fn op(process: u32, f: &str, requested: &str, outcome: &str, result: &str) -> String {
@@ -51,9 +52,9 @@ fn is_rejected(model: BuiltIn, text: &str) -> bool {
 /// `valid`, `unknown` or the kind of the violation.
 fn verdict(model: BuiltIn, ops: &[&str]) -> &'static str {
     match report(model, ops).verdict {
-        RuleVerdict::Valid => "valid",
-        RuleVerdict::Unknown(_) => "unknown",
-        RuleVerdict::Invalid(found) => found.kind,
+        Verdict::Valid => "valid",
+        Verdict::Unknown(_) => "unknown",
+        Verdict::Invalid(found) => found.kind,
     }
 }
 
@@ -132,7 +133,7 @@ fn only_a_subscriber_may_move_and_only_between_polls() {
         BuiltIn::Kafka,
         &[&sent, &assign, &subscribe, &first, &last, &first],
     );
-    assert_eq!(moved.verdict, RuleVerdict::Valid);
+    assert_eq!(moved.verdict, Verdict::Valid);
     assert!(moved.warnings[0].contains("only within each poll"), "{moved:?}");
     assert_eq!(
         kafka(&[&sent, &subscribe, &poll(1, "1 [[0 :a] [2 :c]]")]),
@@ -306,7 +307,7 @@ fn a_delete_writes_nil_and_an_absent_counter_is_zero() {
         };
         matches!(
             check_calls(&calls, model, &Options::default()).unwrap().verdict,
-            CallVerdict::Valid(_)
+            Verdict::Valid
         )
     };
     let (absent, present) = (keyed(1, "read", "nil", "nil"), keyed(1, "read", "nil", "5"));
@@ -407,7 +408,7 @@ fn an_impossible_empty_response_is_found_without_a_search() {
                 memory_limit_bytes: 16 << 20,
                 ..Options::default()
             };
-            let CallVerdict::Invalid(found) = check_calls(&calls, model, &options).unwrap().verdict else {
+            let Verdict::Invalid(found) = check_calls(&calls, model, &options).unwrap().verdict else {
                 panic!("{model} with {values} values")
             };
             assert!(
@@ -447,16 +448,15 @@ fn a_history_that_cannot_violate_its_rule_is_unknown() {
         ),
     ] {
         let verdict = |text: &str| report(model, &[text]).verdict;
-        assert!(matches!(verdict(&weak), RuleVerdict::Unknown(_)), "{model}");
-        assert_eq!(verdict(&strong), RuleVerdict::Valid, "{model}");
+        assert!(matches!(verdict(&weak), Verdict::Unknown(_)), "{model}");
+        assert_eq!(verdict(&strong), Verdict::Valid, "{model}");
     }
 }
 
 #[test]
 fn a_duplicate_id_names_each_of_its_keys() {
     let generate = |key| op(key, "generate", &format!("nil :key {key}"), "ok", "7");
-    let RuleVerdict::Invalid(found) = report(BuiltIn::UniqueIds, &[&generate(1), &generate(2)]).verdict
-    else {
+    let Verdict::Invalid(found) = report(BuiltIn::UniqueIds, &[&generate(1), &generate(2)]).verdict else {
         panic!("IDs are unique across keys")
     };
     assert!(

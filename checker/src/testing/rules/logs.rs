@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{list, name, simulate, violation};
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::codec::{Content, Format, read_bytes};
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, RuleReport, RuleVerdict, check_rule};
+use crate::model::{BuiltIn, RuleReport, check_rule};
 use crate::testing::generate::Choices;
 use crate::testing::{cases, coverage};
 
@@ -144,14 +145,14 @@ fn a_correct_broker_always_passes() {
         let (calls, marks) = history(&mut choices, 0);
         let report = run_rule(&calls, &marks);
         match report.verdict {
-            RuleVerdict::Valid => valid += 1,
-            RuleVerdict::Unknown(why) if why.starts_with("no send was acknowledged") => {}
-            RuleVerdict::Unknown(_) => {
+            Verdict::Valid => valid += 1,
+            Verdict::Unknown(why) if why.starts_with("no send was acknowledged") => {}
+            Verdict::Unknown(_) => {
                 let is_unseen = |(name, count): &(&str, u64)| *name == "unseen" && *count > 0;
                 assert!(report.counts.iter().any(is_unseen), "seed {seed}: {calls:#?}");
                 unknown += 1;
             }
-            RuleVerdict::Invalid(found) => panic!("seed {seed}: {found:#?}{calls:#?}"),
+            Verdict::Invalid(found) => panic!("seed {seed}: {found:#?}{calls:#?}"),
         }
     }
     assert!(

@@ -13,10 +13,11 @@ use std::collections::BTreeMap;
 
 use super::generate::Choices;
 use super::{beginning, cases, coverage};
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, RuleReport, RuleVerdict, Violation, check_rule};
+use crate::model::{BuiltIn, RuleReport, Violation, check_rule};
 
 /// What a client asks for: the function and its argument.
 type Request = (&'static str, Datum);
@@ -140,8 +141,8 @@ fn run_rule(calls: &Calls, model: BuiltIn) -> RuleReport {
 /// What a report says is wrong.
 fn violation(report: &RuleReport) -> Option<&Violation> {
     match &report.verdict {
-        RuleVerdict::Invalid(violation) => Some(violation),
-        RuleVerdict::Valid | RuleVerdict::Unknown(_) => None,
+        Verdict::Invalid(violation) => Some(violation),
+        Verdict::Valid | Verdict::Unknown(_) => None,
     }
 }
 
@@ -240,16 +241,12 @@ fn a_bank_tolerates_client_failures_but_not_a_wrong_total() {
         let calls = bank(&mut choices, false);
         assert_eq!(
             run_rule(&calls, BuiltIn::Bank).verdict,
-            RuleVerdict::Valid,
+            Verdict::Valid,
             "seed {seed}: {calls:#?}"
         );
         let calls = bank(&mut choices, true);
         let with_overdrafts = run_rule(&calls, BuiltIn::OverdraftBank);
-        assert_eq!(
-            with_overdrafts.verdict,
-            RuleVerdict::Valid,
-            "seed {seed}: {calls:#?}"
-        );
+        assert_eq!(with_overdrafts.verdict, Verdict::Valid, "seed {seed}: {calls:#?}");
         let below_zero = |(_, held): &(u32, &Datum)| format!("{held}").contains('-');
         let report = run_rule(&calls, BuiltIn::Bank);
         let found = violation(&report);
@@ -345,7 +342,7 @@ fn an_echo_must_equal_its_request() {
             (name("msg_id"), Datum::Int(3)),
         ])
     };
-    assert_eq!(echo(Datum::string("hello")), RuleVerdict::Valid);
-    assert_eq!(echo(message("hello")), RuleVerdict::Valid);
-    assert!(matches!(echo(message("hullo")), RuleVerdict::Invalid(_)));
+    assert_eq!(echo(Datum::string("hello")), Verdict::Valid);
+    assert_eq!(echo(message("hello")), Verdict::Valid);
+    assert!(matches!(echo(message("hullo")), Verdict::Invalid(_)));
 }

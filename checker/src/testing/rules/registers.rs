@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{list, name, results, run_rule, simulate, violation};
+use crate::Verdict;
 use crate::call::{Calls, Datum};
-use crate::model::{BuiltIn, RuleVerdict};
+use crate::model::BuiltIn;
 use crate::testing::cases;
 use crate::testing::generate::Choices;
 
@@ -120,6 +121,6 @@ fn long_forks_are_not_reported_if_a_key_is_written_twice() {
     );
     assert!(matches!(
         run_rule(&calls, BuiltIn::LongFork).verdict,
-        RuleVerdict::Unknown(_)
+        Verdict::Unknown(_)
     ));
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{results, run_rule, simulate, violation};
+use crate::Verdict;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::history::Outcome;
 use crate::linearizable::Options;
-use crate::model::{BuiltIn, RuleReport, RuleVerdict, check_eventual};
+use crate::model::{BuiltIn, RuleReport, check_eventual};
 use crate::testing::generate::Choices;
 use crate::testing::{cases, coverage};
 
@@ -148,21 +149,22 @@ fn assert_verdict(report: &RuleReport, is_impossible: bool, marks: &Marks, lacks
     let is_late = |call: &Call| marks.is_final(call) && last_update_ns < Some(call.invoked_ns);
     let is_early = marks.has_finals() && !about.calls.iter().any(is_late);
     let reported = match (&report.verdict, is_impossible, marks.has_finals()) {
-        (RuleVerdict::Unknown(why), false, _) if why.contains("converge") => {
+        (Verdict::Unknown(why), false, _) if why.contains("converge") => {
             let reads = results(about, "read");
             !lacks.contains(&true)
                 && reads.iter().any(|read| read.1 != reads[0].1)
                 && about.calls.iter().any(|call| call.outcome == Outcome::Info)
         }
-        (RuleVerdict::Unknown(why), false, false) if why.contains("did not succeed") => (about.calls.iter())
-            .any(|call| {
+        (Verdict::Unknown(why), false, false) if why.contains("did not succeed") => {
+            (about.calls.iter()).any(|call| {
                 &*call.f == "read" && call.outcome != Outcome::Ok && last_update_ns < Some(call.invoked_ns)
-            }),
-        (RuleVerdict::Invalid(_), true, _) => true,
-        (RuleVerdict::Invalid(_), false, true) => lacks.contains(&true),
-        (RuleVerdict::Unknown(_), false, true) => is_early && !lacks.contains(&true),
-        (RuleVerdict::Unknown(_), false, false) => lacks.is_empty() || lacks.contains(&true),
-        (RuleVerdict::Valid, false, _) => !is_early && !lacks.is_empty() && !lacks.contains(&true),
+            })
+        }
+        (Verdict::Invalid(_), true, _) => true,
+        (Verdict::Invalid(_), false, true) => lacks.contains(&true),
+        (Verdict::Unknown(_), false, true) => is_early && !lacks.contains(&true),
+        (Verdict::Unknown(_), false, false) => lacks.is_empty() || lacks.contains(&true),
+        (Verdict::Valid, false, _) => !is_early && !lacks.is_empty() && !lacks.contains(&true),
         _ => false,
     };
     assert!(reported, "{lacks:?}: {report:?}{about:#?}");
@@ -225,9 +227,9 @@ fn the_final_set_contains_all_acknowledged_elements() {
             assert!(violation(&report).is_none(), "seed {seed}: {report:?}{calls:#?}");
         }
         verdicts[match report.verdict {
-            RuleVerdict::Valid => 0,
-            RuleVerdict::Invalid(_) => 1,
-            RuleVerdict::Unknown(_) => 2,
+            Verdict::Valid => 0,
+            Verdict::Invalid(_) => 1,
+            Verdict::Unknown(_) => 2,
         }] += 1;
     }
     assert!(
@@ -299,9 +301,9 @@ fn the_final_count_includes_all_acknowledged_additions() {
             "seed {seed}: {report:?}{calls:#?}"
         );
         verdicts[match report.verdict {
-            RuleVerdict::Valid => 0,
-            RuleVerdict::Invalid(_) => 1,
-            RuleVerdict::Unknown(_) => 2,
+            Verdict::Valid => 0,
+            Verdict::Invalid(_) => 1,
+            Verdict::Unknown(_) => 2,
         }] += 1;
     }
     assert!(
@@ -379,9 +381,9 @@ fn every_enqueued_element_is_dequeued() {
         };
         let report = eventual(&calls, &Marks::default(), BuiltIn::Queue);
         let found = match report.verdict {
-            RuleVerdict::Valid => 0,
-            RuleVerdict::Invalid(_) => 1,
-            RuleVerdict::Unknown(_) => 2,
+            Verdict::Valid => 0,
+            Verdict::Invalid(_) => 1,
+            Verdict::Unknown(_) => 2,
         };
         assert_eq!(found, expected, "seed {seed}: {report:?}{calls:#?}");
         assert!(

@@ -1,9 +1,10 @@
 //! Small histories, each with what a rule must say of it.
 
+use crate::Verdict;
 use crate::call::Calls;
 use crate::codec::{Content, Format, Imported, edn_value, read_bytes};
 use crate::linearizable::Options;
-use crate::model::{BadCall, BuiltIn, RuleReport, RuleVerdict, check_eventual, check_rule};
+use crate::model::{BadCall, BuiltIn, RuleReport, check_eventual, check_rule};
 
 /// Ops one after the other: process, function, argument, kind of completion, and its value.
 type Ops<'a> = &'a [(u32, &'a str, &'a str, &'a str, &'a str)];
@@ -33,9 +34,9 @@ fn run_rule(model: BuiltIn, text: &str) -> RuleReport {
 /// `valid`, `unknown`, or the kind of the violation.
 fn outcome_of(report: &RuleReport) -> &'static str {
     match &report.verdict {
-        RuleVerdict::Valid => "valid",
-        RuleVerdict::Unknown(_) => "unknown",
-        RuleVerdict::Invalid(violation) => violation.kind,
+        Verdict::Valid => "valid",
+        Verdict::Unknown(_) => "unknown",
+        Verdict::Invalid(violation) => violation.kind,
     }
 }
 

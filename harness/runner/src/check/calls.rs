@@ -5,12 +5,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, Parsed, VersionScope};
+use splitbrain_checker::linearizable::UnknownReason;
 use splitbrain_checker::model::{
-    BuiltIn, CallVerdict, RuleVerdict, check_calls, check_eventual, check_registers, expand_drains,
+    BuiltIn, CallsCounterexample, check_calls, check_eventual, check_registers, expand_drains,
 };
 use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
@@ -221,14 +223,14 @@ fn by_built_in(
         }
         Err(bad) => return Err(bad_call(read, file, &bad)),
     };
-    if matches!(report.verdict, CallVerdict::Valid(_)) && needs_session_order(read, model) {
+    if matches!(report.verdict, Verdict::Valid) && needs_session_order(read, model) {
         return isolation::judge(read, calls, file, model, Level::STRICT, options);
     }
     let mut judged = of_calls(calls, &report.verdict, report.objects);
-    if let (CallVerdict::Unknown(_), Some(strict)) = (&report.verdict, &strict) {
+    if let (Verdict::Unknown(UnknownReason::LimitExceeded(_)), Some(strict)) = (&report.verdict, &strict) {
         judged = strict.broken(calls).unwrap_or(judged);
     }
-    if let (CallVerdict::Invalid(found), Some(strict)) = (&report.verdict, &strict)
+    if let (Verdict::Invalid(found), Some(strict)) = (&report.verdict, &strict)
         && model.names_cause(calls, found) == Ok(false)
         && let Some(mut specific) = strict.broken(calls)
     {
@@ -264,7 +266,7 @@ fn by_built_in(
             .for_each(|found| found.reason.push_str(advice));
     }
     if options.certifies() {
-        let certificate = model.certificate(calls, &report.verdict);
+        let certificate = model.certificate(calls, &report);
         judged.certificate = certificate
             .map_err(|bad| bad_call(read, file, &bad))?
             .map(|certificate| Certified::Linearizability(Ok(certificate)));
@@ -276,7 +278,7 @@ fn by_built_in(
 /// Whether the history has final reads, and is eventually consistent.
 fn converges(read: &Imported, calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> bool {
     let check = || check_eventual(calls, read.marks(), model, &options.limits());
-    read.marks().has_finals() && check().is_ok_and(|report| report.verdict == RuleVerdict::Valid)
+    read.marks().has_finals() && check().is_ok_and(|report| report.verdict == Verdict::Valid)
 }
 
 /// Whether a linearization may reorder the transactions of a process, because the history has no invocations. It then
@@ -363,11 +365,11 @@ pub fn registers(read: &Imported, model: BuiltIn) -> Option<History> {
         .filter(|history| is_register && !(model == BuiltIn::Register && has_cas(history)))
 }
 
-fn of_calls(calls: &Calls, verdict: &CallVerdict, objects: usize) -> Judged {
+fn of_calls(calls: &Calls, verdict: &Verdict<CallsCounterexample>, objects: usize) -> Judged {
     let ops = calls.calls.len();
     let judged = Judged::empty(ops, ClaimVerdict::Unknown);
     match verdict {
-        CallVerdict::Valid(_) => Judged {
+        Verdict::Valid => Judged {
             verdict: ClaimVerdict::Valid,
             reason: format!(
                 "held over {} on {}",
@@ -376,24 +378,16 @@ fn of_calls(calls: &Calls, verdict: &CallVerdict, objects: usize) -> Judged {
             ),
             ..judged
         },
-        CallVerdict::Invalid(found) => Judged {
+        Verdict::Invalid(found) => Judged {
             verdict: ClaimVerdict::Invalid,
             reason: found.reason.clone(),
             counterexample: Some(counterexample(calls, found)),
             explanation: Some(Explanation::of_calls(calls, found)),
             ..judged
         },
-        CallVerdict::Unknown(undecided) => Judged {
-            reason: undecided.to_string(),
-            undecided: Some(Left::new(undecided)),
-            ..judged
-        },
-        CallVerdict::Disagreement(object) => Judged {
-            reason: format!(
-                "two algorithms disagree on {}: this is a bug in the checker; please report it with this \
-                 history",
-                object.as_deref().unwrap_or("the object")
-            ),
+        Verdict::Unknown(reason) => Judged {
+            reason: reason.to_string(),
+            undecided: Left::of(reason),
             ..judged
         },
     }

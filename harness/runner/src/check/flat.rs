@@ -6,12 +6,13 @@ use std::fs::{File, Metadata};
 use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{MicroOpKind, Transactions, read_plume, read_registers, read_transactions};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Outcome, VersionScope};
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_isolation::{Anomaly, Level, LevelVerdict, Report, check_transactions};
+use splitbrain_isolation::{Anomaly, Level, Report, check_transactions};
 use splitbrain_reports::results::Counterexample;
 
 use super::isolation::{judged_by, limits, shown};
@@ -121,7 +122,7 @@ pub fn judge(txns: &Transactions, file: &Path, options: &JudgeOptions) -> Option
     let limits = limits(&options.for_part(if is_last { 1 } else { 4 }));
     let report = check_transactions(txns, level, &limits)?;
     let has_time = !options.limits().time_limit.is_some_and(|left| left.is_zero());
-    if has_time && report.verdict(level) == Some(LevelVerdict::Undecided) && !is_too_long(file) {
+    if has_time && report.verdict(level) == Some(ClaimVerdict::Unknown) && !is_too_long(file) {
         return None;
     }
     let mut judged = match held(txns, &report).filter(|_| asked.is_none()) {
@@ -146,7 +147,7 @@ fn is_too_long(file: &Path) -> bool {
 }
 
 fn held(txns: &Transactions, report: &Report) -> Option<Judged> {
-    let is_held = report.verdict(Level::STRICT) == Some(LevelVerdict::Held);
+    let is_held = report.verdict(Level::STRICT) == Some(ClaimVerdict::Valid);
     is_held.then(|| isolation::held(txns.len(), report.groups, None))
 }
 

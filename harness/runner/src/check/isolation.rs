@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::model::{BuiltIn, CallVerdict, CallsCounterexample, check_calls};
+use splitbrain_checker::model::{BuiltIn, CallsCounterexample, check_calls};
 use splitbrain_isolation::{
-    Anomaly, Isolation, Level, LevelVerdict, Options, Order, Report, check_level, check_levels, prove,
+    Anomaly, Isolation, Level, Options, Order, Report, check_level, check_levels, prove,
 };
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
 
@@ -79,7 +80,7 @@ pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) ->
     let Some(Ok(report)) = has_transactions(model).then(|| check_levels(calls, limits)) else {
         return (None, true);
     };
-    let is_complete = Level::all().all(|level| report.verdict(level) != Some(LevelVerdict::Undecided));
+    let is_complete = Level::all().all(|level| report.verdict(level) != Some(ClaimVerdict::Unknown));
     (strongest(&report.strongest_held()), is_complete)
 }
 
@@ -172,11 +173,11 @@ fn by_other_means(
 ) -> Option<Judged> {
     let txns = calls.calls.len();
     match check_calls(calls, model, &options.but_for_part(4).limits()).map(|found| found.verdict) {
-        Ok(CallVerdict::Valid(_)) if level.order == Order::Free || has_serial_sessions(calls) => {
+        Ok(Verdict::Valid) if level.order == Order::Free || has_serial_sessions(calls) => {
             let reason = format!("held over {}", output::plural(txns as u64, "transaction"));
             return Some(judged(txns, ClaimVerdict::Valid, reason));
         }
-        Ok(CallVerdict::Invalid(found)) if level == Level::STRICT => {
+        Ok(Verdict::Invalid(found)) if level == Level::STRICT => {
             let mut shown = counterexample(calls, &found);
             level.name().clone_into(&mut shown.model);
             return Some(Judged {
@@ -216,13 +217,13 @@ pub(super) fn judged_by(
     level: Level,
     show: impl Fn(&Anomaly, &str) -> Counterexample,
 ) -> Judged {
-    let is_held = report.verdict(level) == Some(LevelVerdict::Held);
+    let is_held = report.verdict(level) == Some(ClaimVerdict::Valid);
     let suspicious = report.suspicious.iter().filter(|_| is_held);
     let allowed: Vec<String> = suspicious.clone().map(ToString::to_string).collect();
     let anomaly = report.anomalies.first();
     let (verdict, reason) = match report.verdict(level) {
-        Some(LevelVerdict::Held) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
-        Some(LevelVerdict::Violated) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
+        Some(ClaimVerdict::Valid) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
+        Some(ClaimVerdict::Invalid) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
         _ => {
             let whys = [&report.limit, &report.unclear].into_iter().flatten();
             let whys: Vec<&str> = whys.map(String::as_str).collect();
@@ -269,7 +270,7 @@ impl Strict {
     /// That they are: then they are linearizable, which is the same of transactions.
     pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
         let Self(report) = self;
-        if report.verdict(Level::STRICT) != Some(LevelVerdict::Held) {
+        if report.verdict(Level::STRICT) != Some(ClaimVerdict::Valid) {
             return None;
         }
         Some(held(calls.calls.len(), report.groups, report.unused.as_deref()))
@@ -277,7 +278,7 @@ impl Strict {
 
     /// That they are not, with a cycle in the place of what a search would show.
     pub(crate) fn broken(&self, calls: &Calls) -> Option<Judged> {
-        let is_broken = self.0.verdict(Level::STRICT) == Some(LevelVerdict::Violated);
+        let is_broken = self.0.verdict(Level::STRICT) == Some(ClaimVerdict::Invalid);
         is_broken.then(|| judged_by_calls(calls, &self.0, Level::STRICT))
     }
 }
@@ -380,7 +381,7 @@ impl IsolationReport {
         }
         // What the search takes may be more than this knows, such as a key that is a list here and a register there.
         let report = check_levels(calls, &limits_of_description(options, calls)).ok()?;
-        let is_known = |(_, standing): &(Level, LevelVerdict)| *standing != LevelVerdict::Undecided;
+        let is_known = |(_, standing): &(Level, ClaimVerdict)| *standing != ClaimVerdict::Unknown;
         report.levels.iter().any(is_known).then(|| Self::new(&report))
     }
 

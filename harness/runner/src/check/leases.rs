@@ -173,6 +173,7 @@ impl Tolerance {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_checker::Verdict;
     use splitbrain_checker::codec::Format;
     use splitbrain_checker::model::BuiltIn;
 
@@ -222,7 +223,7 @@ mod tests {
 
     #[test]
     fn drift_excuses_an_early_expiry_only_by_its_share_of_the_granted_ttl() {
-        use splitbrain_checker::model::{RuleVerdict, check_rule};
+        use splitbrain_checker::model::check_rule;
         let is_violated = |has_drift, expired_ms: u64| {
             let event = |kind, f, value, ms: u64| {
                 format!(
@@ -245,7 +246,7 @@ mod tests {
             calls.calls.iter_mut().for_each(|call| tolerance.apply(call));
             let options = splitbrain_checker::linearizable::Options::default();
             let report = check_rule(&calls, read.marks(), BuiltIn::LeaseExpiry, &options).unwrap();
-            matches!(report.verdict, RuleVerdict::Invalid(_))
+            matches!(report.verdict, Verdict::Invalid(_))
         };
         assert!(is_violated(false, 9_500) && !is_violated(true, 9_500) && is_violated(true, 9_000));
     }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use splitbrain_checker::certificate::{Certificate, NoCertificate};
-use splitbrain_checker::linearizable::Undecided;
+use splitbrain_checker::linearizable::UnknownReason;
 use splitbrain_isolation::{Level, Proof};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
@@ -85,15 +85,18 @@ pub struct Left {
 }
 
 impl Left {
-    pub(super) fn new(undecided: &Undecided) -> Self {
+    pub(super) fn of(reason: &UnknownReason) -> Option<Self> {
+        let UnknownReason::LimitExceeded(undecided) = reason else {
+            return None;
+        };
         let furthest = undecided.furthest.as_ref();
-        Self {
+        Some(Self {
             objects: undecided.objects,
             of_objects: undecided.of,
             object: furthest.and_then(|(name, _)| name.clone()),
             ops: furthest.map(|(_, reached)| reached.ops),
             of_ops: furthest.map(|(_, reached)| reached.of),
-        }
+        })
     }
 }
 

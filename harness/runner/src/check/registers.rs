@@ -8,7 +8,7 @@ use splitbrain_checker::codec::{Imported, Placeholders};
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{History, Op, VersionScope};
-use splitbrain_checker::linearizable::{UnknownReason, Verdict};
+use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::model::BadCall;
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
@@ -168,7 +168,7 @@ fn by_versions(
         certificate: certificate.map(Certified::Linearizability),
         reason: results::reason(&checked, history),
         undecided: match &checked {
-            Verdict::Unknown(UnknownReason::LimitExceeded(undecided)) => Some(Left::new(undecided)),
+            Verdict::Unknown(reason) => Left::of(reason),
             _ => None,
         },
         counterexample: found.map(|found| results::counterexample(found, mode.unwrap_or(""), wanted)),

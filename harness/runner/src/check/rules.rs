@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
+use splitbrain_checker::Verdict;
 use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::model::{
-    BuiltIn, CallsCounterexample, RuleReport, RuleVerdict, Violation, check_eventual, check_rule,
+    BuiltIn, CallsCounterexample, RuleReport, Violation, check_eventual, check_rule,
 };
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -21,7 +22,7 @@ use super::{JudgeOptions, Judged};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
-use crate::workload::checker::{Checker, Verdict, describe};
+use crate::workload::checker::{self as custom, Checker, describe};
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
 /// What `model` is held to, by name: `consistency`, or what it has instead.
@@ -97,9 +98,9 @@ pub(super) fn of_bank(read: &Imported, calls: &Calls, file: &Path, options: &Jud
 }
 
 /// The verdict on a history without invocations, given the verdict on the order of its file.
-fn from_file_order(verdict: Verdict, format: Format) -> Verdict {
+fn from_file_order(verdict: custom::Verdict, format: Format) -> custom::Verdict {
     match verdict {
-        Verdict::Invalid(_) => Verdict::Unknown(sessions_unchecked(format)),
+        custom::Verdict::Invalid(_) => custom::Verdict::Unknown(sessions_unchecked(format)),
         other => other,
     }
 }
@@ -146,7 +147,7 @@ pub(super) fn by_custom(
     let checked = catch_unwind(AssertUnwindSafe(|| {
         let check = |calls: &[Call]| checker.check(calls, &options.limits());
         match check(&calls.calls) {
-            Ok(Verdict::Valid) if has_unordered_sessions(read, calls) => {
+            Ok(custom::Verdict::Valid) if has_unordered_sessions(read, calls) => {
                 check(&in_file_order(&calls.calls)).map(|verdict| from_file_order(verdict, read.format))
             }
             checked => checked,
@@ -158,11 +159,11 @@ pub(super) fn by_custom(
         ))
     })?;
     let verdict = match checked.map_err(|bad| bad_call(read, file, &bad))? {
-        Verdict::Valid => RuleVerdict::Valid,
-        Verdict::Unknown(why) => RuleVerdict::Unknown(why),
-        Verdict::Invalid(found) if exists(&found.culprit) && found.calls.iter().all(exists) => {
+        custom::Verdict::Valid => Verdict::Valid,
+        custom::Verdict::Unknown(why) => Verdict::Unknown(why),
+        custom::Verdict::Invalid(found) if exists(&found.culprit) && found.calls.iter().all(exists) => {
             let shown: BTreeSet<u32> = found.calls.into_iter().chain([found.culprit]).collect();
-            RuleVerdict::Invalid(Box::new(Violation {
+            Verdict::Invalid(Box::new(Violation {
                 kind: found.kind,
                 counterexample: CallsCounterexample {
                     object: None,
@@ -176,7 +177,7 @@ pub(super) fn by_custom(
                 allowed_by: None,
             }))
         }
-        Verdict::Invalid(_) => RuleVerdict::Unknown(format!(
+        custom::Verdict::Invalid(_) => Verdict::Unknown(format!(
             "the counterexample of the checker `{name}` names a call that does not exist; correct the checker"
         )),
     };
@@ -239,9 +240,9 @@ pub(super) fn of_excerpt(
     };
     let mut kind = None;
     match verdict {
-        RuleVerdict::Valid => judged.warnings = warnings,
-        RuleVerdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
-        RuleVerdict::Invalid(violation) => {
+        Verdict::Valid => judged.warnings = warnings,
+        Verdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
+        Verdict::Invalid(violation) => {
             let found = &violation.counterexample;
             judged.reason.clone_from(&found.reason);
             judged.verdict = ClaimVerdict::Invalid;
@@ -272,8 +273,11 @@ mod tests {
 
     #[test]
     fn a_limit_in_the_order_of_the_file_keeps_its_reason() {
-        let verdict = from_file_order(Verdict::Unknown("time limit".to_owned()), Format::JepsenEdn);
-        assert!(matches!(verdict, Verdict::Unknown(why) if why == "time limit"));
+        let verdict = from_file_order(
+            custom::Verdict::Unknown("time limit".to_owned()),
+            Format::JepsenEdn,
+        );
+        assert!(matches!(verdict, custom::Verdict::Unknown(why) if why == "time limit"));
     }
 
     #[test]

@@ -17,7 +17,8 @@ use std::mem::discriminant;
 use rustc_hash::FxHashSet;
 
 use super::table::{OptionalCall, Table};
-use super::{Example, Findings, RuleInput, RuleReport, RuleVerdict, Source, Stop};
+use super::{Example, Findings, RuleInput, RuleReport, Source, Stop};
+use crate::Verdict;
 use crate::call::{Call, Datum};
 use crate::history::Outcome;
 use crate::model::lower::{BadCall, no_such};
@@ -66,7 +67,7 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
     (watched.delivery).check(&watched.timeline, input.marks.has_finals(), &mut findings);
     watched.timeline.check(calls, &watched.keys, &mut findings);
     let report = findings.report(1);
-    if let RuleVerdict::Invalid(violation) = &report.verdict
+    if let Verdict::Invalid(violation) = &report.verdict
         && NEED_COMPLETE_WATCHES.contains(&violation.kind)
         && let Some(partial) = scopes.into_partial()
     {

@@ -1,9 +1,10 @@
 //! A queue delivers each acknowledged element at least once, and nothing before it was enqueued. Values may repeat.
 
 use super::*;
+use crate::Verdict;
 use crate::call::Marks;
 use crate::linearizable::Options;
-use crate::model::{RuleVerdict, check_eventual};
+use crate::model::check_eventual;
 
 /// The state is the elements in the queue. One that was delivered may stay there.
 fn perform(choices: &mut Choices, queue: &mut Vec<Datum>, _now: u64) -> Performed {
@@ -62,7 +63,7 @@ fn the_rule_passes_exactly_the_complete_deliveries() {
         is_allowed,
         |calls| {
             let report = check_eventual(calls, &Marks::default(), BuiltIn::Queue, &Options::default());
-            report.unwrap().verdict == RuleVerdict::Valid
+            report.unwrap().verdict == Verdict::Valid
         },
     );
 }

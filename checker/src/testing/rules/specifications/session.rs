@@ -2,11 +2,12 @@
 //! section 3): the writes have one order, and each read returns the last write of its key in the database of some server.
 
 use super::*;
+use crate::Verdict;
 use crate::codec::to_registers;
 use crate::consistency::{Consistency, Models};
 use crate::history::{Version, VersionScope};
 use crate::linearizable::Options;
-use crate::model::{RuleVerdict, check_sessions};
+use crate::model::check_sessions;
 
 /// A write, or a read of the write at a position. A write's position is also its value.
 #[derive(Clone, Copy, Debug)]
@@ -118,7 +119,7 @@ fn session_agrees_with_the_definition_across_keys() {
     for seed in 0..cases(HISTORIES / 2) {
         let ops = history(&mut Choices::new(seed), seed % 4);
         let is_valid =
-            |model| check_sessions(&calls(&ops), model, &options).unwrap().verdict == RuleVerdict::Valid;
+            |model| check_sessions(&calls(&ops), model, &options).unwrap().verdict == Verdict::Valid;
         let expected = holds_in_some_order(&ops, &[], &writes(&ops));
         assert_eq!(is_valid(Consistency::Session), expected, "seed {seed}: {ops:#?}");
         assert!(
@@ -179,7 +180,7 @@ fn reads_that_contradict_the_order_of_writes_do_not_pass() {
                 .unwrap()
                 .verdict
         };
-        assert!(matches!(verdict(model), RuleVerdict::Unknown(why) if why.contains("cannot refute")));
-        assert!(matches!(verdict(Consistency::Session), RuleVerdict::Invalid(_)));
+        assert!(matches!(verdict(model), Verdict::Unknown(why) if why.contains("cannot refute")));
+        assert!(matches!(verdict(Consistency::Session), Verdict::Invalid(_)));
     }
 }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use super::super::name;
 use super::*;
-use crate::model::RuleVerdict;
+use crate::Verdict;
 
 /// The changes, each as `[revision key value]`, and the current revision.
 #[derive(Clone, Default)]
@@ -123,11 +123,11 @@ fn the_rule_agrees_with_a_store() {
         corrupt,
         is_allowed,
         |calls| match super::super::run_rule(calls, BuiltIn::Watch).verdict {
-            RuleVerdict::Unknown(why) if why.contains("that no watcher received") => {
+            Verdict::Unknown(why) if why.contains("that no watcher received") => {
                 undecided.set(undecided.get() + 1);
                 is_allowed(&Vec::from_iter(&calls.calls))
             }
-            verdict => !matches!(verdict, RuleVerdict::Invalid(_)),
+            verdict => !matches!(verdict, Verdict::Invalid(_)),
         },
     );
     println!("{} undecided", undecided.get());

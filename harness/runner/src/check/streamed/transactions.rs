@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::model::stream::Selection;
-use splitbrain_isolation::{Level, LevelVerdict, check_levels};
+use splitbrain_isolation::{Level, check_levels};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::{Attempt, Streamed, calls, plain};
@@ -66,10 +66,10 @@ impl Streamed<'_> {
             let standing = |level: &Level| report.as_ref().and_then(|report| report.verdict(*level));
             undecided.extend(
                 held.iter()
-                    .filter(|it| standing(it) == Some(LevelVerdict::Undecided)),
+                    .filter(|it| standing(it) == Some(ClaimVerdict::Unknown)),
             );
-            undecided.retain(|it| matches!(standing(it), Some(LevelVerdict::Held | LevelVerdict::Undecided)));
-            held.retain(|it| standing(it) == Some(LevelVerdict::Held));
+            undecided.retain(|it| matches!(standing(it), Some(ClaimVerdict::Valid | ClaimVerdict::Unknown)));
+            held.retain(|it| standing(it) == Some(ClaimVerdict::Valid));
             match held.is_empty() {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
