@@ -28,6 +28,16 @@ pub enum Failure {
 /// The result of a command.
 pub type Result<T> = std::result::Result<T, Failure>;
 
+impl From<splitbrain_check::Error> for Failure {
+    fn from(error: splitbrain_check::Error) -> Self {
+        match error {
+            splitbrain_check::Error::Usage(message) => Self::Usage(message),
+            splitbrain_check::Error::Input(message) => Self::Input(message),
+            other => Self::host(other.to_string()),
+        }
+    }
+}
+
 impl Failure {
     /// A host failure without a known fix.
     pub fn host(problem: impl Into<String>) -> Self {

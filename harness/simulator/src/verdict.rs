@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_check::Outcome;
 use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
@@ -12,9 +13,10 @@ use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
 use super::client_config::ClientConfig;
 use super::recording::{Invocation, Recording};
-use crate::check::claim_checker::{Context, Finding};
+use crate::check::RunHistory;
+use crate::check::claim_checker::Context;
 use crate::check::claims::groups;
-use crate::check::{JudgeOptions, RunHistory};
+use crate::check::run_options;
 use crate::units::Span;
 
 /// Simulated histories are short, so a check that takes this long is stuck.
@@ -113,7 +115,7 @@ fn first_violation(
             .map(|mode| modes[*mode].name)
             .collect::<Vec<_>>()
             .join(JOINT);
-        match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {
+        match checker.check(claim, &group, &run_options(Span(CHECK_TIME_LIMIT))) {
             Ok(finding) => match finding.verdict {
                 ClaimVerdict::Valid => {}
                 ClaimVerdict::Invalid => {
@@ -127,7 +129,7 @@ fn first_violation(
     unknown.map_or(Verdict::Valid, Verdict::Unknown)
 }
 
-fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterexample {
+fn counterexample(finding: Outcome, read_mode: String, claim: &str) -> Counterexample {
     let model = claim.to_owned();
     match finding.counterexample {
         Some(found) => Counterexample {
@@ -151,7 +153,7 @@ fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterex
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome};
+    use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome as OpOutcome};
     use splitbrain_checker::ongoing::Ongoing;
 
     use super::super::{Campaign, named};
@@ -181,9 +183,9 @@ mod tests {
                 error: op.error,
             };
             let kind = match op.outcome {
-                Outcome::Ok => EventKind::Ok(answer),
-                Outcome::Fail => EventKind::Fail(answer),
-                Outcome::Info => EventKind::Info(answer),
+                OpOutcome::Ok => EventKind::Ok(answer),
+                OpOutcome::Fail => EventKind::Fail(answer),
+                OpOutcome::Info => EventKind::Info(answer),
             };
             events.extend(
                 op.completed_ns

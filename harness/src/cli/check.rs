@@ -4,24 +4,29 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
-use splitbrain_checker::call::Datum;
+use splitbrain_check::isolation::{self, IsolationReport};
+use splitbrain_check::{
+    Certified, CheckOptions, Claim, Guarantee, Input, Outcome, in_both_orders, native_model, prepare,
+};
+use splitbrain_checker::call::{Calls, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_isolation::{Level, Order};
+use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::assess::names::FINAL_READS;
 
 use super::check_assessment;
-use super::check_modes::{Claims, OWN_CLAIMS, check_modes};
+use super::check_claim::{OWN_CLAIMS, Run};
+use super::check_modes::check_modes;
+use super::check_notes::{note_injectors, note_no_times};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
-use super::{check_claim, history_file, visualise};
+use super::{history_file, visualise};
 
 use crate::assess::stored;
-use crate::check::isolation::{self, IsolationReport};
-use crate::check::{Certified, JudgeOptions, Judged, calls, flat, rules};
+use crate::check::{HistoryOptions, flat};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -35,7 +40,10 @@ pub(super) const MORE: &str = "\
 Exit codes: 0 valid, 1 violation, 2 invalid file or option, 3 unknown. With several files, the first of 1, 2 and 3 applies.";
 
 /// The default for formats that record sessions but no times.
-const WITHOUT_TIMES: &str = "strong-session-serializable";
+const WITHOUT_TIMES: Level = Level {
+    isolation: Isolation::Serializable,
+    order: Order::Session,
+};
 
 /// The arguments of `check`.
 #[derive(Args, Clone, Debug)]
@@ -48,7 +56,7 @@ pub(crate) struct CheckArgs {
     #[arg(long)]
     format: Option<Format>,
     #[command(flatten)]
-    pub(super) by: JudgeOptions,
+    pub(super) by: HistoryOptions,
     /// Explain a violation step by step
     #[arg(long)]
     explain: bool,
@@ -78,13 +86,8 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
         return Err(Failure::Usage(message.to_owned()));
     }
     each.extend(each.is_empty().then(|| args.clone()));
-    let wanted = |args: &CheckArgs| args.by.consistency().map(isolation::wanted).transpose();
-    let models: Vec<Option<Consistency>> = each.iter().map(wanted).collect::<Result<_>>()?;
-    if let Some(exit) = witness::verify(
-        &each[0],
-        &args.files,
-        models[0].unwrap_or(Consistency::Linearizable),
-    )? {
+    let claims: Vec<Claim> = each.iter().map(|args| args.by.claim()).collect::<Result<_>>()?;
+    if let Some(exit) = witness::verify(&each[0], &args.files, claims[0].consistency())? {
         return Ok(exit);
     }
     visualise::admits(args)?;
@@ -102,8 +105,8 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit> {
     let mut found = Vec::new();
     for file in &args.files {
         let (mut read, mut verdicts) = (Vec::new(), Vec::new());
-        for (args, model) in each.iter().zip(&models) {
-            let exit = match check_file(file, *model, args, &mut read) {
+        for (args, claim) in each.iter().zip(&claims) {
+            let exit = match check_file(file, claim, args, &mut read) {
                 Ok(checked) => {
                     let report = &checked.report;
                     verdicts.push(Some(report.verdict));
@@ -153,24 +156,19 @@ pub(super) fn exit(verdict: ClaimVerdict) -> Exit {
 
 /// `kept` holds the history, for the next model and for the HTML page: in the order of the file, and then in the order of
 /// its timestamps if that differs.
-fn check_file(
-    file: &Path,
-    requested: Option<Consistency>,
-    args: &CheckArgs,
-    kept: &mut Vec<Imported>,
-) -> Result<Checked> {
-    if let Some(checked) =
-        check_flat(file, requested, args).or_else(|| check_flat_registers(file, requested, args))
-    {
+fn check_file(file: &Path, claim: &Claim, args: &CheckArgs, kept: &mut Vec<Imported>) -> Result<Checked> {
+    if let Some(checked) = check_flat(file, claim, args) {
         return Ok(checked);
     }
-    let is_directory = file.is_dir();
-    if is_directory && let Some(checked) = check_long_run(file, args)? {
+    let run = Run::open(file, claim, args)?;
+    if let Some(run) = &run
+        && let Some(checked) = check_long_run(file, run, args)?
+    {
         return Ok(checked);
     }
     let started = Instant::now();
     if kept.is_empty() {
-        let model = check_claim::model_of(file, &args.by());
+        let model = claim.model.or_else(|| run.as_ref()?.model());
         let read = history_file::read(file, args.format, model)?;
         let by_time = read.in_time_order();
         let mut orders = Vec::from_iter([read].into_iter().chain(by_time));
@@ -178,158 +176,192 @@ fn check_file(
             .iter_mut()
             .filter(|_| !matches!(model, Some(Model::Custom(_))))
         {
-            calls::begin(read, args.by.initial(), file)?;
+            prepare(read, args.by.initial(), file)?;
         }
         *kept = orders;
     }
     let read = &kept[0];
-    // The time limit applies only to checking, because a pipe may be slow.
-    let needs_default = read.format.has_only_sessions() && args.by.consistency().is_none();
-    let by = &match args.by().model() {
-        _ if !needs_default => args.by(),
-        Some(Model::Custom(_)) => args.by(),
-        Some(Model::BuiltIn(model))
-            if !isolation::has_transactions(model)
-                && !matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank) =>
-        {
-            return Err(Failure::Usage(format!(
-                "{} records sessions of transactions, which cannot be checked as `{model}`; omit --model",
-                file.display()
-            )));
-        }
-        _ => args.with_consistency(WITHOUT_TIMES).by(),
-    }
-    .for_part(1);
+    let claim = &with_default(claim, read.format, file)?;
     let parse_ms = started.elapsed().as_secs_f64() * 1e3;
-    let started = Instant::now();
-    let (model, consistency, outcome) = match &read.content {
-        Content::Native(parsed) => {
-            if let Some(level) = by.level() {
-                return Err(isolation::refusal(file, level, "registers"));
+    // The time limit applies only to checking, because a pipe may be slow.
+    let (started, options) = (Instant::now(), args.options());
+    let (model, consistency, outcome) = match (&read.content, &run) {
+        (Content::Native(parsed), _) => {
+            if let Some(level) = claim.level() {
+                return Err(isolation::refusal(file, level, "registers").into());
             }
-            let model = calls::native_model(parsed, by.model(), file)?;
-            let claims = Claims::of(file, requested, by)?;
-            let (consistency, mut outcome) = check_modes(&parsed.history, read.versions, file, &claims, by)?;
+            let model = native_model(parsed, claim.model, file)?;
+            let (consistency, mut outcome) = match &run {
+                Some(run) => run.check_registers(&parsed.history, args)?,
+                None => check_modes(&parsed.history, read.versions, file, claim, args)?,
+            };
             if let Some(found) = &mut outcome.counterexample {
                 found.answered = responders::in_folder(file, &parsed.history, found);
             }
             (model.into(), consistency, outcome)
         }
-        Content::Calls(calls) => match is_directory
-            .then(|| check_claim::check_run(read, file, by))
-            .transpose()?
-            .flatten()
-        {
-            Some(outcome) => outcome,
-            None => {
-                let consistency = requested.unwrap_or(Consistency::Linearizable);
-                let (model, mut outcome) = calls::judge(read, calls, file, consistency, by)?;
-                if let Some(by_time) = kept.get(1) {
-                    outcome = calls::in_both_orders(outcome, by_time, file, consistency, by)?;
-                }
-                (model, rules::held_to(model, consistency.name(), by), outcome)
+        (Content::Calls(_), Some(run)) if let Some((model, outcome)) = run.check_calls(read, args)? => {
+            (model, OWN_CLAIMS, outcome)
+        }
+        (Content::Calls(calls), _) => {
+            let mut outcome = check_calls(read, calls, file, claim, args)?;
+            if let Some(by_time) = kept.get(1) {
+                outcome = in_both_orders(outcome, by_time, file, claim, &options)?;
             }
-        },
+            let model = outcome.model.expect("a check of calls names its model");
+            (model, claim.name(model), outcome)
+        }
     };
     let check_ms = started.elapsed().as_secs_f64() * 1e3;
-    let consistency = by.level().map_or(consistency, Level::name);
     let mut checked = Checked::new(
         file,
         (read.format, model, consistency),
         outcome,
         [parse_ms, check_ms],
     );
-    if is_directory {
-        checked.add_run(file, by)?;
+    if file.is_dir() {
+        checked.add_run(file, run.as_ref())?;
     }
     checked.report.isolation = model
         .built_in()
-        .and_then(|model| IsolationReport::of(read, model, checked.report.verdict, by));
-    checked.report.initial = by.initial().map(Datum::to_string);
+        .and_then(|model| IsolationReport::of(read, model, checked.report.verdict, claim, &options));
+    checked.report.initial = args.by.initial().map(Datum::to_string);
     checked.report.reason += &caveats(read);
     Ok(checked)
 }
 
+/// The claim with the default of a format that records sessions but no times.
+fn with_default(claim: &Claim, format: Format, file: &Path) -> Result<Claim> {
+    match claim.model {
+        _ if !format.has_only_sessions() || claim.guarantee.is_some() => Ok(claim.clone()),
+        Some(Model::Custom(_)) => Ok(claim.clone()),
+        Some(Model::BuiltIn(model))
+            if !isolation::has_transactions(model)
+                && !matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank) =>
+        {
+            Err(Failure::Usage(format!(
+                "{} records sessions of transactions, which cannot be checked as `{model}`; omit --model",
+                file.display()
+            )))
+        }
+        _ => Ok(Claim {
+            guarantee: Some(Guarantee::Level(WITHOUT_TIMES)),
+            ..claim.clone()
+        }),
+    }
+}
+
+/// Checks calls, and notes what the check ignored.
+fn check_calls(
+    source: &Imported,
+    calls: &Calls,
+    file: &Path,
+    claim: &Claim,
+    args: &CheckArgs,
+) -> Result<Outcome> {
+    if let Some(mode) = args.by.read_mode() {
+        return Err(Failure::Usage(format!(
+            "{} has no read modes, so `{mode}` does not exist; omit --read-mode",
+            file.display()
+        )));
+    }
+    let outcome = splitbrain_check::check(Input::Calls { source, calls, file }, claim, &args.options());
+    if let Err(splitbrain_check::Error::Usage(message)) = outcome {
+        return Err(Failure::Usage(message));
+    }
+    if !calls.has_times && !source.format.has_only_sessions() {
+        note_no_times(file);
+    }
+    note_injectors(calls, file);
+    let outcome = outcome?;
+    if matches!(
+        outcome.model,
+        Some(Model::BuiltIn(BuiltIn::Bank | BuiltIn::OverdraftBank))
+    ) && claim.guarantee == Some(Guarantee::Consistency(Consistency::Linearizable))
+    {
+        output::note(
+            "note: only the bank's total is checked; --consistency strict-serializable checks each balance",
+        );
+    }
+    Ok(outcome)
+}
+
 /// Checks the directory of a long run in bounded memory, unless the options need the whole history.
-fn check_long_run(file: &Path, args: &CheckArgs) -> Result<Option<Checked>> {
-    if args.explain || args.html.is_some() || args.format.is_some() {
+fn check_long_run(file: &Path, run: &Run<'_>, args: &CheckArgs) -> Result<Option<Checked>> {
+    if args.explain || args.html.is_some() || args.format.is_some() || args.by.model().is_some() {
         return Ok(None);
     }
-    let (started, by) = (Instant::now(), args.by());
-    let Some((model, format, outcome)) = check_claim::check_long_run_claims(file, &by)? else {
+    let started = Instant::now();
+    let Some((model, format, outcome)) = run.check_long(args)? else {
         return Ok(None);
     };
     let times_ms = [0.0, started.elapsed().as_secs_f64() * 1e3];
     let mut checked = Checked::new(file, (format, model, OWN_CLAIMS), outcome, times_ms);
-    checked.add_run(file, &by)?;
+    checked.add_run(file, Some(run))?;
     Ok(Some(checked))
 }
 
-/// Checks transactions in flat arrays, if those suffice for the requested options.
-fn check_flat(file: &Path, requested: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
-    let is_other = !matches!(requested, None | Some(Consistency::Linearizable))
+/// Checks transactions or integer registers in flat arrays, if those suffice for the requested options.
+fn check_flat(file: &Path, claim: &Claim, args: &CheckArgs) -> Option<Checked> {
+    let is_other = claim.consistency() != Consistency::Linearizable
+        || claim.initial.is_some()
         || !matches!(args.format, None | Some(Format::JepsenEdn | Format::Plume))
-        || args.by.asks_for_more()
-        || args.html.is_some()
-        || args.witness.is_used();
-    if is_other || history_file::is_stdin(file) {
-        return None;
-    }
-    let started = Instant::now();
-    let txns = flat::read(&history_file::history_of(file))?;
-    let parse_ms = started.elapsed().as_secs_f64() * 1e3;
-    let started = Instant::now();
-    // Only Plume's format has an initial value.
-    let format = if txns.initial().is_some() {
-        Format::Plume
-    } else {
-        Format::JepsenEdn
-    };
-    let args = &match args.by.consistency() {
-        _ if args.format.is_some_and(|requested| requested != format) => return None,
-        None if format.has_only_sessions() => args.with_consistency(WITHOUT_TIMES),
-        _ => args.clone(),
-    };
-    let (model, outcome) = flat::judge(&txns, file, &args.by().for_part(1))?;
-    let check_ms = started.elapsed().as_secs_f64() * 1e3;
-    let consistency = args
-        .by
-        .level()
-        .map_or(Consistency::Linearizable.name(), Level::name);
-    let is_strict = args.by.level().is_none() && outcome.verdict == ClaimVerdict::Valid;
-    let mut checked = Checked::new(
-        file,
-        (format, model.into(), consistency),
-        outcome,
-        [parse_ms, check_ms],
-    );
-    checked.report.isolation = is_strict.then(IsolationReport::strict);
-    Some(checked)
-}
-
-/// Checks an EDN file of integer registers for linearizability, without building its calls.
-fn check_flat_registers(file: &Path, requested: Option<Consistency>, args: &CheckArgs) -> Option<Checked> {
-    let is_other = args.by.consistency().is_some()
-        && (requested != Some(Consistency::Linearizable) || args.by.level().is_some())
-        || !matches!(args.format, None | Some(Format::JepsenEdn))
-        || args.by.initial().is_some()
         || args.by.read_mode().is_some()
         || args.html.is_some()
         || args.witness.is_used();
     if is_other || history_file::is_stdin(file) {
         return None;
     }
+    let check = |history: Input<'_>, format: Format, has_times: bool, started: Instant| {
+        args.format
+            .is_none_or(|requested| requested == format)
+            .then_some(())?;
+        let parse_ms = started.elapsed().as_secs_f64() * 1e3;
+        let claim = with_default(claim, format, file).ok()?;
+        let outcome = splitbrain_check::check(history, &claim, &args.options()).ok()?;
+        if !has_times && !format.has_only_sessions() {
+            note_no_times(file);
+        }
+        let (model, check_ms) = (outcome.model?, started.elapsed().as_secs_f64() * 1e3 - parse_ms);
+        let is_strict =
+            model.has_transactions() && claim.level().is_none() && outcome.verdict == ClaimVerdict::Valid;
+        let mut checked = Checked::new(
+            file,
+            (format, model, claim.name(model)),
+            outcome,
+            [parse_ms, check_ms],
+        );
+        checked.report.isolation = is_strict.then(IsolationReport::strict);
+        Some(checked)
+    };
+    let (path, started) = (history_file::history_of(file), Instant::now());
+    if claim.model.is_none()
+        && let Some(txns) = &flat::read(&path)
+    {
+        // Only Plume's format has an initial value.
+        let format = txns.initial().map_or(Format::JepsenEdn, |_| Format::Plume);
+        let is_too_long = flat::is_too_long(file);
+        if let Some(checked) = check(
+            Input::FlatTransactions { txns, is_too_long },
+            format,
+            txns.has_times(),
+            started,
+        ) {
+            return Some(checked);
+        }
+    }
+    claim.level().is_none().then_some(())?;
     let started = Instant::now();
-    let registers = flat::registers(&history_file::history_of(file))?;
-    let parse_ms = started.elapsed().as_secs_f64() * 1e3;
-    let (model, outcome) = flat::check_registers(&registers, file, &args.by().for_part(1))?;
-    let times_ms = [parse_ms, started.elapsed().as_secs_f64() * 1e3 - parse_ms];
-    Some(Checked::new(
-        file,
-        (Format::JepsenEdn, model.into(), Consistency::Linearizable.name()),
-        outcome,
-        times_ms,
-    ))
+    let (history, has_keys) = flat::registers(&path)?;
+    check(
+        Input::FlatRegisters {
+            history: &history,
+            has_keys,
+        },
+        Format::JepsenEdn,
+        !history.is_untimed,
+        started,
+    )
 }
 
 /// A file that was checked.
@@ -345,7 +377,7 @@ impl Checked {
     fn new(
         file: &Path,
         (format, model, consistency): (Format, Model, &'static str),
-        mut outcome: Judged,
+        mut outcome: Outcome,
         [parse_ms, check_ms]: [f64; 2],
     ) -> Self {
         if let Some(why) = lacks_real_time(format, consistency, outcome.verdict) {
@@ -381,14 +413,14 @@ impl Checked {
 
     /// Takes into account what is known of the run in `directory`. Its history is not valid if the run lacked evidence, and is
     /// no violation if the run could not confirm one.
-    fn add_run(&mut self, directory: &Path, by: &JudgeOptions) -> Result<()> {
+    fn add_run(&mut self, directory: &Path, claims: Option<&Run<'_>>) -> Result<()> {
         let report = &mut self.report;
         let is_invalid = report.verdict == ClaimVerdict::Invalid;
-        let excuse = if is_invalid {
-            check_claim::excuse(directory, by)?
-        } else {
-            None
-        };
+        let excuse = claims
+            .filter(|_| is_invalid)
+            .map(Run::excuse)
+            .transpose()?
+            .flatten();
         // A directory of Jepsen has a test.json too.
         let run = RunDirectory::open(directory)
             .ok()
@@ -489,8 +521,10 @@ impl CheckArgs {
     }
 
     /// The options for checking the histories.
-    pub(super) fn by(&self) -> JudgeOptions {
-        self.by.with_certificate(self.witness.is_wanted())
+    pub(super) fn options(&self) -> CheckOptions {
+        let mut options = self.by.options();
+        options.certifies = self.witness.is_wanted();
+        options
     }
 
     /// The requested input format.

@@ -1,13 +1,11 @@
 //! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
 
+use splitbrain_check::Outcome;
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
-use crate::check::Judged;
-use crate::check::explanation::Explanation;
-
 /// The assessment of a history that was checked for this model.
-pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
+pub(super) fn of_history(checked: &Outcome, model: &str) -> Assessment {
     let mut assessment = Assessment::default();
     assessment.record(match checked.verdict {
         ClaimVerdict::Valid => RuleOutcome::Held,
@@ -20,11 +18,7 @@ pub(super) fn of_history(checked: &Judged, model: &str) -> Assessment {
             let subject = subject.or(checked.read_mode.as_deref()).unwrap_or("history");
             let rule = found.map_or(model, |it| &it.model);
             let mut finding = Finding::new(FindingKind::Violation, subject, rule, &checked.reason);
-            finding.anomaly = checked
-                .explanation
-                .as_ref()
-                .and_then(Explanation::class)
-                .map(str::to_owned);
+            finding.anomaly = checked.anomaly.clone();
             let culprit = found
                 .filter(|it| !it.untimed)
                 .and_then(|it| it.ops.iter().find(|op| op.culprit));

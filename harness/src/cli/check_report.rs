@@ -3,6 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use splitbrain_check::Left;
+use splitbrain_check::explanation::Explanation;
+use splitbrain_check::isolation::{IsolationReport, SEARCH_CUT_SHORT, has_transactions};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_reports::assessment::Assessment;
@@ -10,9 +13,7 @@ use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
 use super::check_modes::NAMELESS;
 use super::witness::About;
-use crate::check::Left;
-use crate::check::explanation::Explanation;
-use crate::check::isolation::{IsolationReport, has_transactions};
+
 use crate::failure::Failure;
 use crate::output;
 use crate::workload::ops::OWN_RULE;
@@ -131,7 +132,7 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
             text.push_str(&output::counterexample(&example, output::width()));
             text.push('\n');
             if let Some(explanation) = report.explanation.as_ref().filter(|_| explain) {
-                text.push_str(&explanation.prose(output::width()));
+                text.push_str(&explained(explanation, output::width()));
             }
         }
         None => text.push_str(&output::paragraph(reason, 2, output::width())),
@@ -146,7 +147,7 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
         .retain(|it| it.run.is_some() || !it.summary.contains(shown.as_str()));
     text += &output::findings(&others, shown, output::width());
     if let Some(isolation) = &report.isolation {
-        text.push_str(&isolation.prose(explain, output::width()));
+        text.push_str(&levels(isolation, explain, output::width()));
     }
     for warning in &report.warnings {
         text.push_str(&output::paragraph(
@@ -154,6 +155,71 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
             2,
             output::width(),
         ));
+    }
+    text
+}
+
+/// The text that `--explain` adds.
+fn explained(explanation: &Explanation, width: usize) -> String {
+    let mut text = output::wrap(&explanation.certainty(), width) + "\n";
+    if !explanation.counts.is_empty() {
+        let counts: Vec<String> = explanation
+            .counts
+            .iter()
+            .map(|(name, count)| format!("{name} {count}"))
+            .collect();
+        text.push_str(&output::paragraph(
+            &format!("Counts: {}.", counts.join(", ")),
+            0,
+            width,
+        ));
+    }
+    if let Some(cycle) = &explanation.cycle {
+        text.push_str("\nCycle of ordering constraints:\n");
+        text.push_str(&output::paragraph(cycle, 2, width));
+        for step in &explanation.steps {
+            let told = format!("- {}", step.text);
+            text.push_str(&output::paragraph(&told, 2 * (step.depth + 1), width));
+        }
+    }
+    if !explanation.dead.is_empty() {
+        let heading = "Linearizations of the ops that completed before the one marked ✗, with the resulting \
+                 states:";
+        text.push_str(&format!("\n{}\n", output::wrap(heading, width)));
+    }
+    for dead in &explanation.dead {
+        let before = if dead.earlier > 0 { "..., " } else { "" };
+        let order = match dead.order.is_empty() {
+            true => "before any op".to_owned(),
+            false => format!("after {before}{}", dead.order.join(", ")),
+        };
+        text.push_str(&output::paragraph(&format!("{}, {order}", dead.state), 2, width));
+    }
+    text
+}
+
+/// The levels that held and were violated. With `explain`, it describes each anomaly.
+fn levels(report: &IsolationReport, explain: bool, width: usize) -> String {
+    let list = |names: &[&str]| {
+        if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(", ")
+        }
+    };
+    let mut text = format!("isolation levels that held: {}", list(&report.held));
+    if !report.broken.is_empty() {
+        let names: Vec<&str> = report.anomalies.iter().map(|anomaly| &*anomaly.name).collect();
+        text.push_str(&format!(
+            "; violated: {}, by {}",
+            list(&report.broken),
+            names.join(", ")
+        ));
+    }
+    text.extend(report.incomplete.then_some(SEARCH_CUT_SHORT));
+    let mut text = output::paragraph(&text, 2, width);
+    for anomaly in report.anomalies.iter().filter(|_| explain) {
+        text.push_str(&output::paragraph(&anomaly.in_words, 4, width));
     }
     text
 }

@@ -6,6 +6,7 @@ mod check;
 mod check_assessment;
 mod check_claim;
 mod check_modes;
+mod check_notes;
 mod check_report;
 mod complete;
 mod compose;

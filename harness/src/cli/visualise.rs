@@ -4,6 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_check::as_registers;
+use splitbrain_check::explanation::Explanation;
 use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
@@ -11,14 +13,13 @@ use splitbrain_checker::history::{Action, History, Op};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_checker::orders::{ObjectOrders, OrdersEnd, register_orders};
-use splitbrain_reports::check::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders};
+use splitbrain_reports::check::{CheckReport, CheckedEnd, CheckedOp, CheckedOrders, CheckedStep};
 use splitbrain_reports::check_page;
 
 use super::check::CheckArgs;
 use super::check_report::FileReport;
 use super::history_file::{history_of, is_same_file};
-use crate::check::calls;
-use crate::check::explanation::Explanation;
+
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::Model;
@@ -63,7 +64,7 @@ pub(super) fn write(
     let mut orders_note = "";
     let mut orders = Vec::new();
     if let (Some(model), true) = (model.built_in(), consistency == Consistency::Linearizable.name()) {
-        match found_orders(read, model, report, &args.by.limits()) {
+        match found_orders(read, model, report, &args.by.options().limits()) {
             Some(found) => orders = found,
             None => {
                 orders_note = "Linearizations are not shown for transactions on sets or counters, with versions, or on registers beside lists.";
@@ -99,7 +100,15 @@ pub(super) fn write(
         check_ms: report.check_ms,
         counterexample: report.counterexample.as_ref(),
         certainty: &explanation.map_or(String::new(), Explanation::certainty),
-        cycle: &explanation.map_or(Vec::new(), Explanation::cycle),
+        cycle: &Vec::from_iter(
+            explanation
+                .iter()
+                .flat_map(|it| &it.steps)
+                .map(|step| CheckedStep {
+                    depth: step.depth,
+                    text: &step.text,
+                }),
+        ),
         ops: &ops,
         is_timed,
         orders: &orders,
@@ -148,7 +157,7 @@ fn found_orders(
         }
         Content::Calls(calls) => calls,
     };
-    match calls::registers(read, model) {
+    match as_registers(read, model) {
         Some(history) => Some(register_orders(&history, &options)),
         None => model.find_orders(calls, &options).ok(),
     }

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use splitbrain_check::counterexample::bad_call;
+use splitbrain_check::isolation::has_transactions;
+use splitbrain_check::{Certified, as_registers, native_model, needs_session_order, prepare};
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::certificate::{
     Certificate, NoCertificate, Proof, Refusal, Witness, verify_registers,
@@ -22,8 +25,7 @@ use super::check::{CheckArgs, caveats, exit, format_warning, lacks_real_time};
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
-use crate::check::isolation::has_transactions;
-use crate::check::{Certified, calls};
+
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -206,14 +208,14 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
     let initial = initial(&witness, model, args).map_err(&refused)?;
     let mut read = history_file::import(file, Some(format), None)?;
     let unordered = with_unordered_drains(&read);
-    calls::begin(&mut read, initial.as_ref(), file)?;
+    prepare(&mut read, initial.as_ref(), file)?;
     let mut warnings: Vec<String> = read.warnings.iter().map(ToString::to_string).collect();
     // An order that a linearization ignores. A proof of a violation holds without it.
-    let mut unproven = calls::needs_session_order(&read, model).then_some("within each process");
+    let mut unproven = needs_session_order(&read, model).then_some("within each process");
     if let (Kept::Linearizability(witness), Some(mut unordered)) = (&kept, unordered)
         && hold_against(&read, witness, model, file)?.is_err()
     {
-        calls::begin(&mut unordered, initial.as_ref(), file)?;
+        prepare(&mut unordered, initial.as_ref(), file)?;
         read = unordered;
         if model != BuiltIn::Queue {
             unproven = Some("within a drain");
@@ -392,17 +394,17 @@ fn hold_against(
         Content::Native(parsed) if parsed.history.ops.is_empty() => return nothing(),
         Content::Calls(calls) if calls.calls.is_empty() => return nothing(),
         Content::Native(parsed) => {
-            calls::native_model(parsed, Some(model.into()), file)?;
+            native_model(parsed, Some(model.into()), file)?;
             &parsed.history
         }
-        Content::Calls(calls) => match calls::registers(read, model) {
+        Content::Calls(calls) => match as_registers(read, model) {
             Some(history) => {
                 registers = history;
                 &registers
             }
             None => {
                 let verified = model.verify_certificate(calls, &witness.certificate);
-                return verified.map_err(|bad| crate::check::counterexample::bad_call(read, file, &bad));
+                return verified.map_err(|bad| bad_call(read, file, &bad).into());
             }
         },
     };

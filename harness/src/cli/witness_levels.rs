@@ -2,12 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use splitbrain_check::isolation;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_isolation::{Level, Proof, Refusal};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::witness::About;
-use crate::check::{JudgeOptions, isolation};
+use crate::check::HistoryOptions;
 use crate::output;
 
 /// The value of the field `splitbrain`.
@@ -88,7 +89,7 @@ impl LevelWitness {
         &self,
         read: &Imported,
         level: Level,
-        by: &JudgeOptions,
+        by: &HistoryOptions,
     ) -> Result<(ClaimVerdict, String), String> {
         let calls = match &read.content {
             Content::Calls(calls)
@@ -100,7 +101,8 @@ impl LevelWitness {
         };
         let count = |txns: &[u32]| output::plural(txns.len() as u64, "transaction");
         match (
-            self.certificate.validate(calls, level, &isolation::limits(by)),
+            self.certificate
+                .validate(calls, level, &isolation::limits(&by.options())),
             &self.certificate,
         ) {
             (Err(Refusal::Wrong(why)), _) => Err(why),

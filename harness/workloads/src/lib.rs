@@ -18,12 +18,9 @@
 //! println!("{}", op.value);
 //! ```
 
-pub mod abbreviate;
 mod arrivals;
-pub mod checker;
 mod default_load;
 mod mix;
-mod model;
 pub mod observations;
 pub mod ops;
 mod placement;
@@ -34,11 +31,11 @@ pub mod units;
 pub use arrivals::{Arrivals, Spacing};
 pub use default_load::default_load;
 pub use mix::{KeyDistribution, Mix, MixError, Weights};
-pub use model::Model;
 pub use ops::{OpGenerator, Ops};
 pub use placement::{Layout, Placement};
 pub use random::{Random, mix_seed};
 pub use register::Register;
+pub use splitbrain_check::{Model, custom as checker};
 
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
 

@@ -3,6 +3,7 @@
 use std::io::BufRead as _;
 use std::time::{Duration, Instant};
 
+use splitbrain_check::{CheckOptions, RunTimes};
 use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
 use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::versions::Ordered;
@@ -13,7 +14,8 @@ use crate::check::anomaly_names::claims_the_newest;
 use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
-use crate::check::{JudgeOptions, RunHistory, memory, run_history, sessions};
+use crate::check::run_options;
+use crate::check::{RunHistory, memory, run_history, sessions};
 use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::{Tally, seconds_between};
@@ -97,9 +99,23 @@ pub(crate) fn check_with_program(test: &Test, directory: &RunDirectory, facts: &
     )
 }
 
-fn limits(test: &Test, facts: &Facts) -> JudgeOptions {
-    let final_state_ns = facts.final_reads.as_ref().and_then(|it| it.final_state_ns);
-    JudgeOptions::of_run(test.check_time_limit).with_load_end(facts.load_end_ns, final_state_ns)
+fn limits(test: &Test, facts: &Facts) -> CheckOptions {
+    run_options(test.check_time_limit).for_run(times(facts))
+}
+
+fn times(facts: &Facts) -> RunTimes {
+    RunTimes {
+        load_end_ns: facts.load_end_ns,
+        final_state_ns: facts.final_reads.as_ref().and_then(|it| it.final_state_ns),
+    }
+}
+
+/// The times on which the check of a run's history depends.
+///
+/// # Errors
+/// If its record cannot be read.
+pub fn run_times(directory: &RunDirectory) -> Result<RunTimes> {
+    Ok(times(&Facts::read(directory)?))
 }
 
 fn unchecked(error: impl std::fmt::Display) -> String {
@@ -120,7 +136,7 @@ impl Examined {
         let load_end_ns = facts.load_end_ns.unwrap_or(u64::MAX);
         if let Some(long) = Long::for_run(test, &file, self.events.div_ceil(2)) {
             let started = Instant::now();
-            let outcome = long.check(&limits(test, facts), load_end_ns, &mut |part| {
+            let outcome = long.check(&limits(test, facts), &mut |part| {
                 self.count(part, load_end_ns, &faults);
                 self.count_lost_writes(test, part);
             });
@@ -149,6 +165,7 @@ impl Examined {
                 .map(|(claims, counterexample)| Checked {
                     claims,
                     counterexample,
+                    outcomes: Vec::new(),
                 })
                 .map_err(unchecked)?,
             None => check_claims(test, &self.run, &limits(test, facts)).map_err(unchecked)?,

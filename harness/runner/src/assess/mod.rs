@@ -33,6 +33,7 @@ use crate::failure::Result;
 use crate::recording::Facts;
 use crate::store::RunDirectory;
 pub(crate) use history::check_with_program;
+pub use history::run_times;
 
 /// A run and its results.
 pub(crate) struct Assessed {

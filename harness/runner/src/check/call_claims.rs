@@ -5,18 +5,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use splitbrain_check::abbreviate::shortened;
+use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op, ReadModeId};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
-use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::claim_checker::{ClaimChecker, Context};
 use super::leases::Tolerance;
-use super::{JudgeOptions, JudgedCalls, isolation, judge_calls, run_history};
+use super::run_history;
 use crate::failure::Result;
 use crate::output;
-use crate::workload::abbreviate::shortened;
 use crate::workload::ops::{EVENTUAL, Effect};
 use crate::workload::{Model, Ops};
 
@@ -59,7 +60,7 @@ pub(super) fn is_selected(ops: &Ops, call: &Call, mode: Option<ReadModeId>, mode
 }
 
 /// The finding for a verdict on `calls`, which are at these `positions` of the whole history.
-pub(super) fn finding(ops: &Ops, mut result: JudgedCalls, calls: &[Call], positions: &[u32]) -> Finding {
+pub(super) fn finding(ops: &Ops, mut result: Outcome, calls: &[Call], positions: &[u32]) -> Outcome {
     if let Some(found) = &mut result.counterexample {
         let call = |op: &CounterexampleOp| &calls[op.index as usize];
         let updates = found.ops.iter().map(call);
@@ -72,14 +73,16 @@ pub(super) fn finding(ops: &Ops, mut result: JudgedCalls, calls: &[Call], positi
             op.index = u64::from(positions[op.index as usize]);
         }
     }
-    let anomaly = || format!("{}-{}", result.kind.unwrap_or("wrong"), ops.model);
-    Finding {
-        verdict: result.verdict,
-        anomaly: (result.verdict == ClaimVerdict::Invalid).then(anomaly),
+    let kind = result
+        .explanation
+        .as_ref()
+        .and_then(|it| it.class)
+        .unwrap_or("wrong");
+    Outcome {
+        model: Some(ops.model),
+        anomaly: (result.verdict == ClaimVerdict::Invalid).then(|| format!("{kind}-{}", ops.model)),
         shape: None,
-        reason: result.reason,
-        allowed: result.allowed,
-        counterexample: result.counterexample,
+        ..result.with_inline_warnings()
     }
 }
 
@@ -133,9 +136,14 @@ impl CallClaims<'_> {
 }
 
 impl ClaimChecker for CallClaims<'_> {
-    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
+    fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome> {
         let (model, (calls, indices)) = (self.ops.model, self.part(modes));
-        let by = |claim: &str| judge_calls(self.imported, &calls, self.file, model, claim, limits);
+        let history = Input::Calls {
+            source: self.imported,
+            calls: &calls,
+            file: self.file,
+        };
+        let by = |claim: &str| check(history, &splitbrain_check::Claim::named(model, claim), limits);
         // A permanent loss is found at once, while the search for a linearization may take long.
         let is_searched =
             claim == Consistency::Linearizable.name() && model.is_eventual() && self.context.is_complete;
@@ -157,7 +165,7 @@ impl ClaimChecker for CallClaims<'_> {
         errors.too_few_informative(reads)
     }
 
-    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions) {
         match claim.verdict {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid => {

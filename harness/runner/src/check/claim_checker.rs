@@ -1,9 +1,9 @@
 //! What checking a claim needs to know about the representation of a history.
 
+use splitbrain_check::{CheckOptions, Outcome};
 use splitbrain_checker::history::VersionScope;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
-use super::JudgeOptions;
 use crate::config::test_file::JudgedMode;
 use crate::failure::Result;
 
@@ -22,23 +22,6 @@ pub struct Context<'a> {
     pub is_complete: bool,
 }
 
-/// The result of checking one claim.
-#[derive(Clone, Debug)]
-pub struct Finding {
-    /// The verdict.
-    pub verdict: ClaimVerdict,
-    /// Why, in a sentence.
-    pub reason: String,
-    /// The anomalies that occurred although the isolation level held.
-    pub allowed: Vec<String>,
-    /// The name of the anomaly.
-    pub anomaly: Option<String>,
-    /// The shape of the counterexample, for failure signatures.
-    pub shape: Option<String>,
-    /// The operations that show a violation.
-    pub counterexample: Option<Counterexample>,
-}
-
 /// Checks claims on one history. `modes` selects the reads of these read modes, and all updates. Omitting reads is sound, because an
 /// order that explains all operations explains any subset that keeps the updates.
 pub trait ClaimChecker {
@@ -46,10 +29,10 @@ pub trait ClaimChecker {
     ///
     /// # Errors
     /// If the claim is unknown, or an operation is not one of the workload.
-    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding>;
+    fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome>;
 
     /// Whether the claim is certainly violated, where no explanation is needed.
-    fn is_violated(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> bool {
+    fn is_violated(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> bool {
         let finding = self.check(claim, modes, limits);
         finding.is_ok_and(|finding| finding.verdict == ClaimVerdict::Invalid)
     }
@@ -61,10 +44,10 @@ pub trait ClaimChecker {
     fn too_few_reads(&self, reads: u64) -> String;
 
     /// Adds what else is known about these modes, such as staleness and the strongest model that held.
-    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions);
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions);
 
     /// A violation of what every system guarantees, whatever its read modes claim.
-    fn invariant_violation(&self, _system: &str, _limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
+    fn invariant_violation(&self, _system: &str, _limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
         None
     }
 }

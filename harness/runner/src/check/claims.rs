@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_check::{CheckOptions, Outcome};
+use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, LatencyMs, StalenessFigures};
 
-use super::claim_checker::{ClaimChecker, Context, Finding};
-use super::{JudgeOptions, RunHistory};
+use super::RunHistory;
+use super::claim_checker::{ClaimChecker, Context};
+use super::register_claims::RegisterClaims;
 use crate::config::test_file::{JudgedMode, Test};
 use crate::failure::Result;
-use crate::output;
 
 /// The claims of a run and their verdicts.
 #[derive(Clone, Debug, Default)]
@@ -19,16 +20,20 @@ pub struct Checked {
     pub claims: Vec<Claim>,
     /// The counterexample of the first violated claim.
     pub counterexample: Option<Counterexample>,
+    /// The outcome of each claim, with its explanation. Claims that were merged from parts, or recorded, have none.
+    pub outcomes: Vec<Outcome>,
 }
 
 impl Checked {
     /// The result for a run without operations that could be checked.
     #[must_use]
     pub fn empty(test: &Test) -> Self {
-        let claim = |mode| unknown_claim(test, mode, "there are no ops to check".to_owned());
+        let outcome = Outcome::new(0, ClaimVerdict::Unknown, "there are no ops to check".to_owned());
+        let claim = |mode| unknown_claim(test, mode, outcome.reason.clone());
         Self {
             claims: test.read_modes.iter().map(claim).collect(),
             counterexample: None,
+            outcomes: vec![outcome; test.read_modes.len()],
         }
     }
 }
@@ -67,7 +72,7 @@ pub fn groups<'a>(
 ///
 /// # Errors
 /// If a claim is unknown, or an operation is not one of the workload.
-pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &JudgeOptions) -> Result<Checked> {
+pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &CheckOptions) -> Result<Checked> {
     check_claims_with(
         test,
         &run.history,
@@ -77,6 +82,18 @@ pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &JudgeOptions) ->
     )
 }
 
+/// The same for registers, without the staleness and the strongest model of each claim, on which no verdict depends.
+///
+/// # Errors
+/// If a claim is unknown.
+pub fn check_registers(test: &Test, history: &History, limits: &CheckOptions) -> Result<Checked> {
+    if history.ops.is_empty() {
+        return Ok(Checked::empty(test));
+    }
+    let checker = RegisterClaims::new(history, context(test)?).without_measurements();
+    check_claims_with(test, history, &checker, test.ok_ops_min(), limits)
+}
+
 /// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its
 /// mode.
 pub(super) fn check_claims_with(
@@ -84,12 +101,12 @@ pub(super) fn check_claims_with(
     history: &History,
     checker: &dyn ClaimChecker,
     reads_min: u64,
-    limits: &JudgeOptions,
+    limits: &CheckOptions,
 ) -> Result<Checked> {
-    let report = |modes: &[usize], finding, limits: &JudgeOptions| {
+    let report = |modes: &[usize], finding, limits: &CheckOptions| {
         let is_read = |op: &&Op| {
             let is_selected = op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()));
-            op.outcome == Outcome::Ok && op.action == Action::Read && is_selected
+            op.outcome == OpOutcome::Ok && op.action == Action::Read && is_selected
         };
         let reads = history.ops.iter().filter(is_read).count() as u64;
         report(
@@ -136,11 +153,19 @@ pub(super) fn check_claims_with(
         }
     }
     let invariant = checker.invariant_violation(&test.system, limits);
-    let invariant = invariant.map(|(claim, counterexample)| (claim, Some(counterexample)));
+    let invariant = invariant.map(|(claim, found)| {
+        let outcome = Outcome {
+            counterexample: Some(found),
+            anomaly: claim.anomaly.clone(),
+            ..Outcome::new(history.ops.len(), claim.verdict, claim.reason.clone())
+        };
+        (claim, outcome)
+    });
     let mut checked = Checked::default();
-    for (claim, counterexample) in by_mode.into_values().chain(joint).chain(invariant) {
+    for (claim, outcome) in by_mode.into_values().chain(joint).chain(invariant) {
         checked.claims.push(claim);
-        checked.counterexample = checked.counterexample.or(counterexample);
+        checked.counterexample = checked.counterexample.or_else(|| outcome.counterexample.clone());
+        checked.outcomes.push(outcome);
     }
     Ok(checked)
 }
@@ -151,10 +176,10 @@ fn report(
     test: &Test,
     checker: &dyn ClaimChecker,
     modes: &[usize],
-    finding: Finding,
+    mut finding: Outcome,
     too_few_reads: Option<u64>,
-    limits: &JudgeOptions,
-) -> (Claim, Option<Counterexample>) {
+    limits: &CheckOptions,
+) -> (Claim, Outcome) {
     let selected = || modes.iter().map(|mode| &test.read_modes[*mode]);
     let mut claim = Claim {
         read_mode: selected()
@@ -163,14 +188,14 @@ fn report(
             .join(JOINT),
         claim_overridden: selected().any(|mode| mode.claim_overridden),
         verdict: finding.verdict,
-        anomaly: finding.anomaly,
-        shape: finding.shape,
+        anomaly: finding.anomaly.clone(),
+        shape: finding.shape.clone(),
         shown_by: finding
             .counterexample
             .iter()
             .flat_map(|found| found.ops.clone())
             .collect(),
-        ..unknown_claim(test, &test.read_modes[modes[0]], finding.reason)
+        ..unknown_claim(test, &test.read_modes[modes[0]], finding.reason.clone())
     };
     if modes.len() > 1 {
         claim.promise =
@@ -184,12 +209,12 @@ fn report(
         claim.lacks_operations = true;
     }
     checker.describe(&mut claim, modes, too_few_reads.is_none(), limits);
-    let counterexample = finding.counterexample.map(|found| Counterexample {
+    finding.counterexample = finding.counterexample.map(|found| Counterexample {
         read_mode: claim.read_mode.clone(),
         model: claim.claim.clone(),
         ..found
     });
-    (claim, counterexample)
+    (claim, finding)
 }
 
 fn unknown_claim(test: &Test, mode: &JudgedMode, reason: String) -> Claim {
@@ -211,32 +236,12 @@ fn unknown_claim(test: &Test, mode: &JudgedMode, reason: String) -> Claim {
     }
 }
 
-/// What `check` says of a run that it judges again: the verdict on the first claim that did not hold, or on all.
-pub fn in_short(checked: &Checked, ops: usize) -> (ClaimVerdict, String) {
-    let with = |verdict| checked.claims.iter().find(|claim| claim.verdict == verdict);
-    match with(ClaimVerdict::Invalid).or_else(|| with(ClaimVerdict::Unknown)) {
-        Some(claim) => (claim.verdict, format!("{}: {}", claim.read_mode, claim.reason)),
-        None => {
-            let modes: Vec<&str> = checked
-                .claims
-                .iter()
-                .map(|claim| claim.read_mode.as_str())
-                .collect();
-            let ops = output::plural(ops as u64, "op");
-            (
-                ClaimVerdict::Valid,
-                format!("held over {ops}, for reads by {}", modes.join(", ")),
-            )
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use splitbrain_checker::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
 
     use super::*;
-    use crate::check::results;
+    use crate::check::{results, run_options};
     use crate::config::defaults::OK_OPS_MIN;
     use crate::config::options::TestOptions;
 
@@ -248,7 +253,7 @@ mod tests {
             process: ProcessId(process),
             key: Key(0),
             action,
-            outcome: Outcome::Ok,
+            outcome: OpOutcome::Ok,
             invoked_ns,
             completed_ns: Some(invoked_ns + 5),
             observed,
@@ -280,7 +285,7 @@ mod tests {
             history.read_modes.join(",")
         );
         let test = crate::config::configure(TestOptions::from_command(&line).unwrap()).unwrap();
-        let limits = JudgeOptions::of_run(test.check_time_limit);
+        let limits = run_options(test.check_time_limit);
         check_claims(&test, &RunHistory::of_registers(history.clone()), &limits).unwrap()
     }
 
@@ -361,7 +366,7 @@ mod tests {
             process: ProcessId(process),
             key: Key(0),
             action,
-            outcome: Outcome::Ok,
+            outcome: OpOutcome::Ok,
             invoked_ns: interval.0,
             completed_ns: Some(interval.1),
             observed,
@@ -421,7 +426,10 @@ mod tests {
         }
         let options = TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap();
         let test = crate::config::configure(options).unwrap();
-        let limits = JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(load_end_ns), None);
+        let limits = run_options(test.check_time_limit).for_run(splitbrain_check::RunTimes {
+            load_end_ns: Some(load_end_ns),
+            final_state_ns: None,
+        });
         let checked = check_claims(&test, &RunHistory::of_registers(history), &limits).unwrap();
         let figures = &checked.claims[1].staleness;
         assert_eq!((figures.reads, figures.stale_per_million), (2 * OK_OPS_MIN, 1e6));

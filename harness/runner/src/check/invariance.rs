@@ -4,16 +4,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_check::{CheckOptions, Claim, Host, Input, Registers, check};
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::codec::{Content, Format, Imported, read_bytes};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::ClaimVerdict;
-
-use super::registers::judge_registers;
-use super::{JudgeOptions, calls};
-use crate::units::Span;
-use crate::workload::Random;
+use splitbrain_workloads::Random;
 
 const SEEDS: u64 = 50;
 
@@ -140,25 +137,24 @@ fn read(text: &[u8], format: Format) -> Option<Imported> {
 
 /// `None` if the history is rejected.
 fn verdict(read: Option<Imported>, model: BuiltIn, consistency: Consistency) -> Option<ClaimVerdict> {
-    let options =
-        JudgeOptions::of_run(Span(Duration::from_secs(600))).by_claim(model.into(), consistency.name());
-    let read = read?;
-    let checked = match &read.content {
-        Content::Native(parsed) => judge_registers(
-            &parsed.history,
-            VersionScope::None,
-            None,
-            None,
-            consistency,
-            &options,
-        ),
-        Content::Calls(all) => {
-            calls::judge(&read, all, Path::new("history"), consistency, &options)
-                .ok()?
-                .1
-        }
+    let host = Host {
+        available_memory: |limit| limit,
+        quote: str::to_owned,
     };
-    Some(checked.verdict)
+    let (source, file) = (&read?, Path::new("history"));
+    let history = match &source.content {
+        Content::Native(parsed) => {
+            Input::Registers(Registers::new(&parsed.history, Some(VersionScope::None)))
+        }
+        Content::Calls(calls) => Input::Calls { source, calls, file },
+    };
+    let claim = Claim::named(model.into(), consistency.name());
+    let checked = check(
+        history,
+        &claim,
+        &CheckOptions::new(Duration::from_secs(600), host),
+    );
+    Some(checked.ok()?.verdict)
 }
 
 fn assert_invariant(

@@ -1,13 +1,12 @@
 //! What can be wrong with a cluster whatever its read modes promise. Each is a claim of its own that every system makes, and
 //! that is told only where it is broken.
 
+use splitbrain_check::counterexample;
 use splitbrain_checker::history::{History, Op, OpIndex, VersionScope};
 use splitbrain_checker::versions::duplicate_version;
 use splitbrain_reports::results::{
     Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
-
-use super::results;
 
 /// A claim about a whole cluster.
 pub struct Rule {
@@ -123,7 +122,7 @@ pub(crate) fn judge_numbering(
     );
     let shown = |(index, op): (OpIndex, &Op)| {
         let text = format!("key {}: {} (version {version})", op.key.0, op.describe());
-        results::shown(index, op, text, index == second)
+        counterexample::shown(index, op, text, index == second)
     };
     let shown: Vec<_> = [first, second].into_iter().zip(ops).map(shown).collect();
     let counterexample = Counterexample {

@@ -4,13 +4,14 @@
 use std::io::BufRead as _;
 use std::path::Path;
 
+use splitbrain_check::CheckOptions;
 use splitbrain_checker::history::History;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claims::{Checked, check_claims, check_claims_with};
 use super::partition::{self, Parts};
 use super::streamed::Streamed;
-use super::{JudgeOptions, RunHistory, run_history};
+use super::{RunHistory, run_history};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
@@ -109,20 +110,14 @@ impl<'a> Long<'a> {
         })
     }
 
-    /// Checks the claims. `each` sees every op once, a part at a time; a part of registers has all ops of its keys. The final reads
-    /// began at `load_end_ns`.
+    /// Checks the claims. `each` sees every op once, a part at a time; a part of registers has all ops of its keys.
     ///
     /// # Errors
     /// If the history cannot be read, temporary files cannot be written, or a claim is unknown.
-    pub fn check(
-        &self,
-        limits: &JudgeOptions,
-        load_end_ns: u64,
-        each: &mut dyn FnMut(&History),
-    ) -> Result<Outcome> {
+    pub fn check(&self, limits: &CheckOptions, each: &mut dyn FnMut(&History)) -> Result<Outcome> {
         let Some(streamed) = &self.streamed else {
             let parts = Parts {
-                load_end_ns,
+                load_end_ns: limits.run.and_then(|run| run.load_end_ns).unwrap_or(u64::MAX),
                 ..Parts::new(self.test, self.file, self.ops)
             };
             return Ok(self.complete(parts.check(Some(limits), &[], each)?, limits));
@@ -147,7 +142,7 @@ impl<'a> Long<'a> {
     }
 
     /// Checks registers again as a whole, if their parts left something to explain and the history is small enough.
-    fn complete(&self, mut outcome: Outcome, limits: &JudgeOptions) -> Outcome {
+    fn complete(&self, mut outcome: Outcome, limits: &CheckOptions) -> Outcome {
         let is_settled =
             |claim: &Claim| claim.verdict == ClaimVerdict::Valid && claim.strongest_model.is_some();
         if !outcome.checked.claims.iter().all(is_settled)

@@ -1,29 +1,37 @@
-//! What a history is judged by, and what that may cost: the part of the options of `check` that judging knows.
-
-use std::time::{Duration, Instant};
+//! The options of `check` that select a claim and its limits.
 
 use clap::Args;
+use splitbrain_check::{CheckOptions, Claim, Guarantee, Host, RunTimes};
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::edn_value;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::Level;
 
 use super::memory;
-use crate::config::completion;
 use crate::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
 use crate::config::registry::registry;
+use crate::config::rerun::quoted;
+use crate::config::{catalog, completion};
+use crate::failure::{Failure, Result};
+use crate::names;
 use crate::units::Span;
 use crate::workload::Model;
-use crate::workload::ops::{EVENTUAL, OWN_RULE};
 
-/// What a search may take where nothing else is said.
-const MEMORY_LIMIT: usize = 4 << 30;
+const HOST: Host = Host {
+    available_memory: memory::at_most,
+    quote: quoted,
+};
 
-/// What a history is judged by, within which limits.
+/// The options for the history of a run. All its claims share this time limit.
+#[must_use]
+pub fn run_options(time_limit: Span) -> CheckOptions {
+    CheckOptions::new(time_limit.0, HOST).for_run(RunTimes::default())
+}
+
+/// What a history is checked against, and within which limits.
 #[derive(Args, Clone, Debug)]
-pub struct JudgeOptions {
+pub struct HistoryOptions {
     /// Data model: register, cas-register, multi-register, kv, set, counter, queue, fifo-queue, stack, lock,
     /// fenced-lock or list-append; or a workload with its own invariant: bank, overdraft-bank, unique-ids, kafka,
     /// broadcast, set-full, sequential, long-fork, causal-reverse, adya-g2, leased-lock, lease-expiry, watch or echo;
@@ -51,69 +59,27 @@ pub struct JudgeOptions {
     /// Number of checker threads [default: one per core]
     #[arg(long = "jobs", value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
-    /// Whether a certificate of the verdict is wanted as well.
-    #[arg(skip)]
-    certifies: bool,
-    /// When the time of what is being judged is over.
-    #[arg(skip)]
-    until: Option<Instant>,
-    /// Whether a run of ours is judged, whose objects began as its workload says.
-    #[arg(skip)]
-    is_of_run: bool,
-    /// When the load of the run ended, if that is known.
-    #[arg(skip)]
-    load_end_ns: Option<u64>,
-    /// From when the reads of registers show their final state, because the run has waited for it.
-    #[arg(skip)]
-    pub(crate) final_state_ns: Option<u64>,
 }
 
-impl JudgeOptions {
-    /// What judges a run within this time, all its claims together.
+impl HistoryOptions {
+    /// The claim that they select.
+    ///
+    /// # Errors
+    /// If the consistency model is unknown.
+    pub fn claim(&self) -> Result<Claim> {
+        Ok(Claim {
+            model: self.model,
+            guarantee: self.consistency().map(guarantee).transpose()?,
+            initial: self.initial.clone(),
+        })
+    }
+
+    /// The limits, with a time limit that begins now.
     #[must_use]
-    pub fn of_run(check_time_limit: Span) -> Self {
-        Self {
-            model: None,
-            initial: None,
-            consistency: None,
-            read_mode: None,
-            check_time_limit,
-            memory_limit: MEMORY_LIMIT,
-            threads: None,
-            certifies: false,
-            until: None,
-            is_of_run: true,
-            load_end_ns: None,
-            final_state_ns: None,
-        }
-        .for_part(1)
-    }
-
-    /// The same, for a run whose load ended at this time, and whose registers had converged by `final_state_ns`.
-    pub(crate) fn with_load_end(self, load_end_ns: Option<u64>, final_state_ns: Option<u64>) -> Self {
-        Self {
-            load_end_ns,
-            final_state_ns,
-            ..self
-        }
-    }
-
-    /// Whether an operation that was invoked at this time is part of the load, as opposed to a final read.
-    pub(super) fn is_of_load(&self, invoked_ns: u64) -> bool {
-        self.load_end_ns.is_none_or(|end_ns| invoked_ns <= end_ns)
-    }
-
-    /// The same limits, for calls of `model` by a claim of a run.
-    pub(super) fn by_claim(&self, model: Model, claim: &str) -> Self {
-        // Neither is a name for `--consistency`: the one is meant without it, and so is the other.
-        let is_usual = [OWN_RULE, Consistency::Linearizable.name()].contains(&claim);
-        Self {
-            model: Some(model),
-            consistency: (!is_usual).then(|| claim.to_owned()),
-            read_mode: None,
-            is_of_run: true,
-            ..self.clone()
-        }
+    pub fn options(&self) -> CheckOptions {
+        let mut options = CheckOptions::new(self.check_time_limit.0, HOST);
+        (options.memory_limit, options.threads) = (self.memory_limit, self.threads.map(usize::from));
+        options
     }
 
     /// The same, for this consistency model or isolation level.
@@ -125,27 +91,7 @@ impl JudgeOptions {
         }
     }
 
-    /// The same, with a certificate of the verdict where that `is_wanted`.
-    #[must_use]
-    pub fn with_certificate(&self, is_wanted: bool) -> Self {
-        Self {
-            certifies: is_wanted,
-            ..self.clone()
-        }
-    }
-
-    /// Whether a certificate of the verdict is wanted.
-    #[must_use]
-    pub fn certifies(&self) -> bool {
-        self.certifies
-    }
-
-    /// Whether a run of ours is judged.
-    pub(super) fn is_of_run(&self) -> bool {
-        self.is_of_run
-    }
-
-    /// What is judged by, by its name, if anybody said.
+    /// The name of the requested consistency model or isolation level.
     #[must_use]
     pub fn consistency(&self) -> Option<&str> {
         self.consistency.as_deref()
@@ -155,84 +101,6 @@ impl JudgeOptions {
     #[must_use]
     pub fn level(&self) -> Option<Level> {
         self.consistency.as_ref()?.parse().ok()
-    }
-
-    /// Whether more is asked for than an isolation level or the verdict itself.
-    #[must_use]
-    pub fn asks_for_more(&self) -> bool {
-        self.model.is_some() || self.initial.is_some() || self.read_mode.is_some() || self.is_eventual()
-    }
-
-    /// Whether what was acknowledged need only be there in the end.
-    #[must_use]
-    pub fn is_eventual(&self) -> bool {
-        self.consistency.as_deref() == Some(EVENTUAL)
-    }
-
-    /// The same, with one of so many parts of the time that is left.
-    #[must_use]
-    pub fn for_part(&self, parts: u32) -> Self {
-        Self {
-            until: Instant::now().checked_add(self.time_left() / parts),
-            ..self.clone()
-        }
-    }
-
-    /// The same, without one of so many parts of the time that is left.
-    pub(super) fn but_for_part(&self, parts: u32) -> Self {
-        let left = self.time_left();
-        Self {
-            until: Instant::now().checked_add(left - left / parts),
-            ..self.clone()
-        }
-    }
-
-    /// Whether nothing is asked for that a run says of itself.
-    #[must_use]
-    pub fn leaves_all_to_the_run(&self) -> bool {
-        self.model.is_none() && self.consistency.is_none() && self.initial.is_none() && !self.certifies
-    }
-
-    fn time_left(&self) -> Duration {
-        match self.until {
-            Some(until) => until.saturating_duration_since(Instant::now()),
-            None => self.check_time_limit.0,
-        }
-    }
-
-    /// What the rest of the check may cost.
-    #[must_use]
-    pub fn limits(&self) -> Options {
-        Options {
-            threads: self.threads.map(usize::from),
-            time_limit: Some(self.time_left()),
-            memory_limit_bytes: memory::at_most(self.memory_limit),
-            ..Options::default()
-        }
-    }
-
-    /// The limits of one check that does not share its time with others.
-    pub(super) fn undivided(&self) -> Options {
-        Options {
-            time_limit: Some(self.check_time_limit.0),
-            memory_limit_bytes: memory::at_most(self.memory_limit),
-            ..Options::default()
-        }
-    }
-
-    /// The same with the whole time limit, from now on.
-    pub(super) fn renewed(&self) -> Self {
-        Self {
-            until: None,
-            ..self.clone()
-        }
-        .for_part(1)
-    }
-
-    /// The same, with this memory limit in bytes.
-    #[must_use]
-    pub fn with_memory_limit(self, memory_limit: usize) -> Self {
-        Self { memory_limit, ..self }
     }
 
     /// The data model asked for.
@@ -254,8 +122,40 @@ impl JudgeOptions {
     }
 }
 
+/// The consistency model or isolation level of this name.
+fn guarantee(name: &str) -> Result<Guarantee> {
+    if let Ok(level) = name.parse() {
+        return Ok(Guarantee::Level(level));
+    }
+    let stronger = match &*name.to_ascii_lowercase() {
+        "causal-cerone" | "pram" => Some("causal"),
+        "update-serializable" | "pl-3u" => Some("serializable"),
+        "forward-consistent-view"
+        | "pl-fcv"
+        | "monotonic-snapshot-read"
+        | "pl-msr"
+        | "monotonic-view"
+        | "pl-2l"
+        | "update-atomic" => Some("snapshot-isolation"),
+        _ => None,
+    };
+    if let Some(stronger) = stronger {
+        return Err(Failure::Usage(format!(
+            "Elle's model `{name}` is not supported; check `{stronger}`, which implies it"
+        )));
+    }
+    let known = || {
+        Consistency::all()
+            .map(Consistency::name)
+            .chain(Level::all().map(Level::name))
+    };
+    catalog::model(name)
+        .map(Guarantee::Consistency)
+        .map_err(|_| names::unknown("consistency model", name, known()))
+}
+
 /// A built-in model, a registered checker, or a user's program.
-fn model(name: &str) -> Result<Model, String> {
+fn model(name: &str) -> std::result::Result<Model, String> {
     if let Some(model) = crate::user_workload::model_at(name) {
         return Ok(model);
     }
@@ -271,12 +171,12 @@ fn model(name: &str) -> Result<Model, String> {
 }
 
 /// A value in EDN.
-fn value(text: &str) -> Result<Datum, String> {
+fn value(text: &str) -> std::result::Result<Datum, String> {
     edn_value(text).ok_or_else(|| format!("`{text}` is not an EDN value; use 0, -1, nil, :a or '\"a\"'"))
 }
 
 /// A size in bytes: `512MiB`, `4GiB`, `1000000`.
-fn bytes(text: &str) -> Result<usize, String> {
+fn bytes(text: &str) -> std::result::Result<usize, String> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit: usize = match &text[digits.len()..] {
         "" | "B" => 1,

@@ -1,19 +1,19 @@
 //! Checks claims on the compact history of registers.
 
+use splitbrain_check::{CheckOptions, Input, Outcome, Registers, check, counterexample, held_over};
 use splitbrain_checker::consistency::{Consistency, FinalState, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{Action, History, VersionScope};
-use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
-use super::anomaly_names::Naming;
-use super::claim_checker::{ClaimChecker, Context, Finding};
-use super::explanation::Explanation;
+use super::anomaly_names::naming;
+use super::claim_checker::{ClaimChecker, Context};
+
 use super::invariants::{DURABILITY, judge_numbering};
+use super::results;
 use super::sessions::{clients_moved, is_reportable};
-use super::{JudgeOptions, registers, results};
 use crate::config::catalog;
 use crate::failure::Result;
 
@@ -26,6 +26,7 @@ pub(super) struct RegisterClaims<'a> {
     recorded: &'a History,
     ordered: Ordered<'a>,
     context: Context<'a>,
+    is_measured: bool,
 }
 
 impl<'a> RegisterClaims<'a> {
@@ -34,6 +35,14 @@ impl<'a> RegisterClaims<'a> {
             recorded,
             ordered: Ordered::new(recorded, context.versions, !context.is_user_system),
             context,
+            is_measured: true,
+        }
+    }
+
+    pub(super) fn without_measurements(self) -> Self {
+        Self {
+            is_measured: false,
+            ..self
         }
     }
 
@@ -44,13 +53,13 @@ impl<'a> RegisterClaims<'a> {
     }
 
     /// What the final reads show, if the run has waited for its registers to converge.
-    fn final_state<'p>(&self, part: &'p History, limits: &JudgeOptions) -> Option<FinalState<'p>> {
+    fn final_state<'p>(&self, part: &'p History, limits: &CheckOptions) -> Option<FinalState<'p>> {
         let versions = self.ordered.versions.unwrap_or(VersionScope::None);
-        Some(FinalState::new(part, versions, limits.final_state_ns?))
+        Some(FinalState::new(part, versions, limits.run?.final_state_ns?))
     }
 
     /// A lost write that no claim has reported.
-    fn check_durability(&self, system: &str, limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
+    fn check_durability(&self, system: &str, limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
         let mut claims = self
             .context
             .modes
@@ -62,57 +71,41 @@ impl<'a> RegisterClaims<'a> {
         let lost = self.final_state(&self.ordered.history, limits)?.losses().next()?;
         let found = Counterexample {
             model: DURABILITY.claim.to_owned(),
-            ..results::counterexample(&lost, DURABILITY.of, Consistency::Eventual)
+            ..counterexample::of_registers(&lost, DURABILITY.of, Consistency::Eventual)
         };
         Some((DURABILITY.broken(system, lost.reason, found.ops.clone()), found))
     }
 
     /// Each check of registers has the whole time limit.
-    fn models<'p>(&self, part: &'p History, limits: &JudgeOptions) -> Models<'p> {
+    fn models<'p>(&self, part: &'p History, limits: &CheckOptions) -> Models<'p> {
         Models::new(
             part,
             self.ordered.versions.unwrap_or_default(),
-            &limits.undivided(),
+            &limits.renewed().limits(),
         )
     }
 }
 
 impl ClaimChecker for RegisterClaims<'_> {
-    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
-        let (mut model, part) = (catalog::model(claim)?, self.part(modes));
-        if let (Consistency::Eventual, Some(state)) = (model, self.final_state(&part, limits)) {
-            match state.divergences().next() {
-                Some(found) => {
-                    return Ok(Finding {
-                        verdict: ClaimVerdict::Invalid,
-                        reason: found.reason.clone(),
-                        allowed: Vec::new(),
-                        anomaly: Some(found.class.name().to_owned()),
-                        shape: None,
-                        counterexample: Some(results::counterexample(&found, "", model)),
-                    });
-                }
-                None => model = Consistency::Legal,
-            }
-        }
-        let naming = Naming::new(&self.ordered.history, self.ordered.versions, self.context.modes);
-        let versions = self.ordered.versions.unwrap_or_default();
+    fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome> {
+        let (model, part) = (catalog::model(claim)?, self.part(modes));
+        let naming = naming(&self.ordered.history, self.ordered.versions, self.context.modes);
+        let registers = Registers {
+            naming: Some(&naming),
+            ..Registers::new(&part, self.ordered.versions)
+        };
         // Each check of registers has the whole time limit.
-        let checked = registers::check(&part, versions, Some(&naming), None, model, &limits.renewed());
-        let explanation = checked.explanation.as_ref();
-        let class = explanation.and_then(|it| it.class()?.parse().ok());
+        let checked = check(Input::Registers(registers), &model.into(), &limits.renewed())?;
+        let class = checked.anomaly.as_ref().and_then(|name| name.parse().ok());
         let class = class.unwrap_or(AnomalyClass::SessionOrderViolation);
-        Ok(Finding {
-            verdict: checked.verdict,
+        Ok(Outcome {
             reason: results::explain_shared_versions(&self.ordered, model, checked.verdict, checked.reason),
-            allowed: Vec::new(),
             anomaly: checked.counterexample.is_some().then(|| class.name().to_owned()),
-            shape: explanation.and_then(Explanation::shape).map(str::to_owned),
-            counterexample: checked.counterexample,
+            ..checked
         })
     }
 
-    fn is_violated(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> bool {
+    fn is_violated(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> bool {
         let part = self.part(modes);
         catalog::model(claim).is_ok_and(|model| self.models(&part, limits).holds(model) == Some(false))
     }
@@ -127,10 +120,13 @@ impl ClaimChecker for RegisterClaims<'_> {
         too_few_reads(reads)
     }
 
-    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions) {
         let part = self.part(modes);
         if claim.verdict == ClaimVerdict::Valid {
-            claim.reason = results::reason(&Verdict::Valid, &part);
+            claim.reason = held_over(&part);
+        }
+        if !self.is_measured {
+            return;
         }
         if has_enough_reads {
             let strongest = strongest(&self.models(&part, limits), claim, clients_moved(&part, modes));
@@ -145,7 +141,7 @@ impl ClaimChecker for RegisterClaims<'_> {
         }
     }
 
-    fn invariant_violation(&self, system: &str, limits: &JudgeOptions) -> Option<(Claim, Counterexample)> {
+    fn invariant_violation(&self, system: &str, limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
         let Context {
             is_user_system,
             versions,

@@ -5,17 +5,14 @@ use std::time::Duration;
 
 use splitbrain_checker::atomicity::{Atomicity, DeltaAtomicity, KAtomicity, atomicity};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::counterexample::{self, Weakening};
-use splitbrain_checker::history::{Action, History, Op, OpIndex, Outcome, ReadModeId};
-use splitbrain_checker::linearizable::{Options, Verdict};
+
+use splitbrain_checker::history::{History, ReadModeId};
+use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::{ReadStaleness, Staleness, StalenessSummary, staleness};
 use splitbrain_checker::versions::Ordered;
-use splitbrain_reports::results::{
-    ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
-};
+use splitbrain_reports::results::{ClaimVerdict, LatencyMs, StalenessFigures};
 
 use crate::load::Quantiles;
-use crate::output;
 
 /// What a check of this long may cost.
 pub fn options(time_limit: Duration) -> Options {
@@ -23,35 +20,6 @@ pub fn options(time_limit: Duration) -> Options {
         time_limit: Some(time_limit),
         ..Options::default()
     }
-}
-
-/// The verdict in the words of the results.
-#[must_use]
-pub fn claim_verdict(verdict: &Verdict) -> ClaimVerdict {
-    match verdict {
-        Verdict::Valid => ClaimVerdict::Valid,
-        Verdict::Invalid(_) => ClaimVerdict::Invalid,
-        Verdict::Unknown(_) => ClaimVerdict::Unknown,
-    }
-}
-
-/// The reason of a verdict in a sentence or two.
-#[must_use]
-pub fn reason(verdict: &Verdict, history: &History) -> String {
-    match verdict {
-        Verdict::Valid => {
-            let reads = ok_reads(history);
-            let ops = output::plural(history.ops.len() as u64, "op");
-            format!("held over {ops}, {reads} of them ok reads")
-        }
-        Verdict::Invalid(counterexample) => counterexample.reason.clone(),
-        Verdict::Unknown(reason) => reason.to_string(),
-    }
-}
-
-fn ok_reads(history: &History) -> u64 {
-    let is_ok_read = |op: &&Op| op.outcome == Outcome::Ok && op.action == Action::Read;
-    history.ops.iter().filter(is_ok_read).count() as u64
 }
 
 /// Quantiles in the words of the results.
@@ -136,77 +104,6 @@ fn stale(staleness: &Staleness) -> impl Iterator<Item = splitbrain_reports::Read
                 ms_behind,
             }
         })
-}
-
-/// A counterexample in the words of the results.
-#[must_use]
-pub fn counterexample(
-    found: &counterexample::Counterexample,
-    read_mode: &str,
-    model: Consistency,
-) -> Counterexample {
-    let is_of_one_key = found.ops.iter().all(|evidence| evidence.op.key == found.key);
-    let text = |op: &Op| match is_of_one_key {
-        true => op.describe(),
-        false => format!("key {}: {}", op.key.0, op.describe()),
-    };
-    let ops = found.ops.iter().map(|evidence| CounterexampleOp {
-        end_ns: match (evidence.op.outcome, evidence.weakened) {
-            (Outcome::Info, None | Some(Weakening::AsWrite)) => None,
-            _ => evidence.op.completed_ns,
-        },
-        counts_as: evidence.weakened.map(|weakening| counts_as(weakening).to_owned()),
-        ..shown(
-            evidence.index,
-            &evidence.op,
-            text(&evidence.op),
-            evidence.index == found.culprit,
-        )
-    });
-    Counterexample {
-        read_mode: read_mode.to_owned(),
-        model: model.name().to_owned(),
-        key: found.key.0,
-        key_name: None,
-        untimed: false,
-        reason: found.reason.clone(),
-        ops: ops.collect(),
-        answered: Vec::new(),
-        cycle: Vec::new(),
-    }
-}
-
-/// An op as a counterexample shows it.
-pub(crate) fn shown(index: OpIndex, op: &Op, text: String, culprit: bool) -> CounterexampleOp {
-    CounterexampleOp {
-        index: u64::from(index.0),
-        process: op.process.0,
-        process_name: None,
-        text,
-        outcome: outcome_name(op.outcome).to_owned(),
-        start_ns: op.invoked_ns,
-        end_ns: op.completed_ns,
-        culprit,
-        in_short: None,
-        counts_as: None,
-    }
-}
-
-fn counts_as(weakening: Weakening) -> &'static str {
-    match weakening {
-        Weakening::AsWrite => "the write of a cas",
-        Weakening::Pending => "pending",
-        Weakening::AsPendingWrite => "the write of a pending cas",
-    }
-}
-
-/// The outcome in the words of the results.
-pub fn outcome_name(outcome: Outcome) -> &'static str {
-    match outcome {
-        Outcome::Ok => "ok",
-        Outcome::Fail => "fail",
-        Outcome::Info => "info",
-    }
 }
 
 /// Replaces the reason of a verdict that is unknown because shared versions were removed from the history.

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
+use splitbrain_check::abbreviate::shortened;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
@@ -21,7 +22,6 @@ use super::register_claims::RegisterClaims;
 use crate::config::test_file::Test;
 use crate::store::compaction;
 use crate::workload::Ops;
-use crate::workload::abbreviate::shortened;
 use crate::workload::ops::Effect;
 
 const BUFFER_BYTES: usize = 256 << 10;

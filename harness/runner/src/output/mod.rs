@@ -25,6 +25,7 @@ pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use normalize::normalized;
 pub(crate) use normalize::without_path_delimiters;
 pub use prose::{breaks, broken, counterexample};
+pub use splitbrain_check::plural;
 pub use style::{claim_badge, claim_glyph, error_badge, results_badge, run_badge};
 pub(crate) use summary::summarize;
 pub use table::Table;
@@ -54,13 +55,6 @@ pub fn print(text: &str) {
         }
         _ => {}
     }
-}
-
-/// A count with its noun: `1 run`, `3 runs`.
-#[must_use]
-pub fn plural(count: u64, one: &str) -> String {
-    let s = if count == 1 { "" } else { "s" };
-    format!("{count} {one}{s}")
 }
 
 /// Writes a note to stderr, wrapped by the same rules as stdout ([`width`]). It is not wrapped in a pipe or a

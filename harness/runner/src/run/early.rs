@@ -19,9 +19,10 @@ use splitbrain_clock::real;
 use splitbrain_reports::results::JOINT;
 use tokio::sync::watch;
 
+use crate::check::RunHistory;
 use crate::check::claim_checker::{ClaimChecker, Context};
 use crate::check::claims::{context, groups};
-use crate::check::{JudgeOptions, RunHistory};
+use crate::check::run_options;
 use crate::config::test_file::Test;
 use crate::config::{rerun, unpromised_by};
 use crate::failure::Result;
@@ -198,7 +199,11 @@ fn is_prefix_closed(test: &Test, claim: &str) -> bool {
 }
 
 fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
-    let limits = || JudgeOptions::of_run(Span(real(TIME_LIMIT.0))).with_memory_limit(MEMORY_LIMIT_BYTES);
+    let limits = || {
+        let mut options = run_options(Span(real(TIME_LIMIT.0)));
+        options.memory_limit = MEMORY_LIMIT_BYTES;
+        options
+    };
     for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
         if is_prefix_closed(test, claim) && checker.is_violated(claim, &modes, &limits()) {
             let alone = modes

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use serde_json::{Map, Value};
+use splitbrain_check::{Claim, Input, check};
 use splitbrain_checker::codec::{Content, Format, read_bytes};
 use splitbrain_checker::history::{Header, Outcome, ProcessId};
 use splitbrain_consensus::Version;
 use splitbrain_reports::results::ClaimVerdict;
-use splitbrain_runner::check::{JudgeOptions, judge_calls};
+use splitbrain_runner::check::run_options;
 use splitbrain_runner::config::defaults::CHECK_TIME_LIMIT_DEFAULT;
 use splitbrain_runner::history::{Buffer, Event, Response};
 use splitbrain_service::forms::{TranslatedRequest, asked};
@@ -93,10 +94,15 @@ fn what_a_perfect_service_answers_is_valid_by_the_model_of_each_workload() {
             panic!("{}: these are no registers", workload.name);
         };
         assert!(calls.calls.len() >= 300);
-        let limits = JudgeOptions::of_run(CHECK_TIME_LIMIT_DEFAULT);
+        let limits = run_options(CHECK_TIME_LIMIT_DEFAULT);
         for claim in ops.claims() {
             let file = Path::new("history");
-            let judged = judge_calls(&read, calls, file, ops.model, claim, &limits).unwrap();
+            let history = Input::Calls {
+                source: &read,
+                calls,
+                file,
+            };
+            let judged = check(history, &Claim::named(ops.model, claim), &limits).unwrap();
             assert_eq!(
                 judged.verdict,
                 ClaimVerdict::Valid,

@@ -2,13 +2,12 @@
 
 use std::cmp::Reverse;
 
+use splitbrain_check::counterexample::outcome_name;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value};
 use splitbrain_checker::linearizable::{Options, check_linearizable};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
-
-use crate::check::results::outcome_name;
 
 const NS_PER_MS: f64 = 1e6;
 

@@ -25,9 +25,10 @@ mod watch;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
+pub use splitbrain_check::{EVENTUAL, Effect, OWN_RULE};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{Action, Key, Value as RegisterValue};
+use splitbrain_checker::history::{Action, Key};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::Level;
 
@@ -45,11 +46,6 @@ pub use register_delete::REGISTER_DELETE;
 pub use set::{BROADCAST, SET};
 pub use txn::{LIST_APPEND, RW_REGISTER};
 pub use watch::WATCH;
-
-/// The claim that the workload's own invariant holds.
-pub const OWN_RULE: &str = "own-rule";
-/// The claim that acknowledged writes are eventually visible.
-pub const EVENTUAL: &str = "eventual";
 
 /// The operations of a workload, and the model that checks them.
 #[derive(Debug)]
@@ -70,30 +66,6 @@ pub struct Ops {
     pub initial: Option<i64>,
     /// A request to send first on each connection, given the names of all nodes.
     pub greeting: fn(&[String]) -> Option<Map<String, Value>>,
-}
-
-/// Whether an operation reads, writes or does both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Effect {
-    /// It only reads, so other operations can be checked without it.
-    Reads,
-    /// It only writes.
-    Writes,
-    /// It both reads and writes, as a compare-and-set does.
-    Both,
-}
-
-impl Effect {
-    /// The register action that represents this effect. An operation that returns data counts as a read.
-    #[must_use]
-    pub fn as_action(self) -> Action {
-        match self {
-            Self::Reads | Self::Both => Action::Read,
-            Self::Writes => Action::Write {
-                value: RegisterValue(0),
-            },
-        }
-    }
 }
 
 /// An operation that a generator has produced.

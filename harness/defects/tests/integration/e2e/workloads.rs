@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use splitbrain::results::{ClaimVerdict, RunResults, RunVerdict};
-use splitbrain_runner::check::JudgeOptions;
 use splitbrain_runner::check::long::Long;
+use splitbrain_runner::check::run_options;
 use splitbrain_runner::config::test_file::Test;
 
 use crate::support::{CORRECT, CORRUPTION, DATA_DEFECTS, OUTAGES, Workspace, assert_result};
@@ -21,11 +21,7 @@ fn check_as_long(workspace: &Workspace, results: &RunResults) -> Option<ClaimVer
     let test = Test::read(&workspace.path("store/latest/test.json")).unwrap();
     let history = workspace.path("store/latest/history.jsonl");
     let long = Long::regardless_of_size(&test, &history, results.ops.total)?;
-    let outcome = long.check(
-        &JudgeOptions::of_run(test.check_time_limit),
-        u64::MAX,
-        &mut |_| {},
-    );
+    let outcome = long.check(&run_options(test.check_time_limit), &mut |_| {});
     let claims = outcome.unwrap().checked.claims;
     let mut verdicts = claims.iter().map(|claim| claim.verdict);
     Some(

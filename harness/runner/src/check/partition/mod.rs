@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
+use splitbrain_check::CheckOptions;
 use splitbrain_checker::consistency::{Consistency, Floor, Floors, Models};
 use splitbrain_checker::history::{
     Action, History, Key, Op, OpIndex, Outcome, Version, VersionScope, stream_native,
@@ -30,7 +31,7 @@ use super::register_claims::too_few_reads;
 use super::results::stale_reads;
 use super::run_history::Omitted;
 use super::sessions::{clients_moved, is_reportable};
-use super::{JudgeOptions, RunHistory, memory, run_history};
+use super::{RunHistory, memory, run_history};
 use crate::config::catalog;
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
@@ -84,7 +85,7 @@ pub(super) struct Parts<'a> {
 struct Progress<'a> {
     test: &'a Test,
     /// Without them, the history is only sampled.
-    limits: Option<&'a JudgeOptions>,
+    limits: Option<&'a CheckOptions>,
     spill: Spill,
     /// The floors of each read mode whose claim has any, with two keys that may violate it.
     floors: Vec<(usize, Floors, Option<[Key; 2]>)>,
@@ -119,7 +120,7 @@ impl<'a> Parts<'a> {
     /// is only a gap in the result.
     pub(super) fn check(
         &self,
-        limits: Option<&JudgeOptions>,
+        limits: Option<&CheckOptions>,
         shown: &[CounterexampleOp],
         each: &mut dyn FnMut(&History),
     ) -> Result<long::Outcome> {
@@ -168,7 +169,7 @@ impl<'a> Parts<'a> {
         })
     }
 
-    fn begin(&self, limits: Option<&'a JudgeOptions>) -> Result<Progress<'a>> {
+    fn begin(&self, limits: Option<&'a CheckOptions>) -> Result<Progress<'a>> {
         let (parts, modes) = (
             self.ops.div_ceil(self.part_ops).max(1) as usize,
             self.test.read_modes.len(),
@@ -188,7 +189,7 @@ impl<'a> Parts<'a> {
 
     /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass,
     /// which computes the floors of every model.
-    fn strongest(&self, mode: usize, have_moved: bool, limits: &JudgeOptions) -> Option<Consistency> {
+    fn strongest(&self, mode: usize, have_moved: bool, limits: &CheckOptions) -> Option<Consistency> {
         has_floors(self.test).then_some(())?;
         // The floors double the memory of an op.
         let mut progress = Self {
@@ -209,7 +210,7 @@ impl<'a> Parts<'a> {
             let (run, _, floors) = progress.load(&[part], &|_| true).ok()?;
             progress.screen(&run.history, &floors);
             let of_part =
-                Models::new(&run.history, VersionScope::AllKeys, &limits.renewed().undivided()).strongest();
+                Models::new(&run.history, VersionScope::AllKeys, &limits.renewed().limits()).strongest();
             held.retain(|model| of_part.iter().any(|stronger| stronger.implies(*model)));
         }
         for (model, (_, floors, suspects)) in across.iter().zip(&progress.floors) {

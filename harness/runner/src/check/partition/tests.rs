@@ -1,6 +1,7 @@
 use std::fs::File;
 use std::path::Path;
 
+use splitbrain_check::CheckOptions;
 use splitbrain_checker::history::{
     Action, CompletionDetails, Event, EventKind, History, Key, NativeWriter, NodeName, ProcessId, ReadModeId,
     Value, Version,
@@ -10,7 +11,8 @@ use splitbrain_reports::results::ClaimVerdict;
 use super::Parts;
 use crate::check::claims::check_claims;
 use crate::check::long::Outcome;
-use crate::check::{JudgeOptions, RunHistory, memory};
+use crate::check::run_options;
+use crate::check::{RunHistory, memory};
 use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::workload::Random;
@@ -99,9 +101,12 @@ fn test() -> Test {
     crate::config::configure(TestOptions::from_command(line).unwrap()).unwrap()
 }
 
-fn limits(test: &Test) -> JudgeOptions {
+fn limits(test: &Test) -> CheckOptions {
     // The last quarter of the history stands for the final reads.
-    JudgeOptions::of_run(test.check_time_limit).with_load_end(Some(10 * (OPS - OPS / 4)), None)
+    run_options(test.check_time_limit).for_run(splitbrain_check::RunTimes {
+        load_end_ns: Some(10 * (OPS - OPS / 4)),
+        final_state_ns: None,
+    })
 }
 
 fn parts<'a>(test: &'a Test, file: &'a Path) -> Parts<'a> {

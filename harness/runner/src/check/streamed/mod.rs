@@ -11,6 +11,8 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use splitbrain_check::observations::{Evidence, Weakness};
+use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation, rules};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::consistency::Consistency;
@@ -20,11 +22,11 @@ use splitbrain_checker::model::stream::{Excerpt, Selection, StreamReport, Window
 use splitbrain_reports::results::{Claim, ClaimVerdict};
 
 use super::call_claims::{Errors, advise_lower_rate, finding, is_selected};
-use super::claim_checker::{ClaimChecker, Context, Finding};
+use super::claim_checker::{ClaimChecker, Context};
 use super::claims::context;
 use super::leases::Tolerance;
-use super::observations::{Evidence, Weakness};
-use super::{JudgeOptions, JudgedCalls, RunHistory, judge_calls, memory, rules, run_history};
+
+use super::{RunHistory, memory, run_history};
 use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::output;
@@ -74,7 +76,7 @@ impl From<Failure> for Error {
     }
 }
 
-type Attempt<T = Finding> = std::result::Result<T, Error>;
+type Attempt<T = Outcome> = std::result::Result<T, Error>;
 
 impl<'a> Streamed<'a> {
     /// `None` if the workload needs its whole history, or the file cannot be streamed.
@@ -104,7 +106,7 @@ impl<'a> Streamed<'a> {
     }
 
     /// All updates, and the reads of these modes.
-    fn select<'s>(&'s self, modes: &'s [usize], limits: &JudgeOptions) -> Selection<'s> {
+    fn select<'s>(&'s self, modes: &'s [usize], limits: &CheckOptions) -> Selection<'s> {
         let leases = self.leases.clone().map(Mutex::new);
         let select = move |call: &mut Call| {
             if let Some(tolerance) = &leases {
@@ -129,8 +131,8 @@ impl<'a> Streamed<'a> {
         &self,
         claim: &str,
         modes: &[usize],
-        limits: &JudgeOptions,
-    ) -> Attempt<Option<Finding>> {
+        limits: &CheckOptions,
+    ) -> Attempt<Option<Outcome>> {
         let selection = self.select(modes, limits);
         let is_linearizable = claim == Consistency::Linearizable.name();
         if self.ops.model.has_transactions() {
@@ -151,14 +153,14 @@ impl<'a> Streamed<'a> {
         selection: &Selection<'_>,
         report: Option<StreamReport>,
         rule: &str,
-    ) -> Attempt<Option<Finding>> {
+    ) -> Attempt<Option<Outcome>> {
         let Some(found) = report else { return Ok(None) };
         let (shown, model) = (calls(&found.excerpt), self.ops.model);
         let mut result = rules::of_excerpt(shown, found.calls, found.report, rule, model, true);
         result.weaken(self.weakness(selection)?);
         Ok(Some(finding(
             self.ops,
-            result.into(),
+            result,
             &shown.calls,
             &found.excerpt.positions,
         )))
@@ -176,18 +178,16 @@ impl<'a> Streamed<'a> {
         Ok(evidence.weakness(model))
     }
 
-    fn by_windows(&self, selection: &Selection<'_>, limits: &JudgeOptions) -> Attempt<Option<Finding>> {
+    fn by_windows(&self, selection: &Selection<'_>, limits: &CheckOptions) -> Attempt<Option<Outcome>> {
         let window_limits = limits.renewed().for_part(4).limits();
         let window = match selection.linearize(self.model, WINDOW_OPS, &window_limits)? {
             None => return Ok(None),
             Some(Err(window)) => window,
             Some(Ok(ops)) => {
                 let held = format!("held over {}", output::plural(ops as u64, "op"));
-                return Ok(Some(match self.weakness(selection)? {
-                    None => plain(ClaimVerdict::Valid, held),
-                    Some(it) if it.is_vacuous() => plain(ClaimVerdict::Unknown, it.text().to_owned()),
-                    Some(it) => plain(ClaimVerdict::Valid, format!("{held}; {}", it.text())),
-                }));
+                let mut held = Outcome::new(ops, ClaimVerdict::Valid, held);
+                held.weaken(self.weakness(selection)?);
+                return Ok(Some(held.with_inline_warnings()));
             }
         };
         // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size
@@ -209,11 +209,11 @@ impl<'a> Streamed<'a> {
     }
 
     /// Checks the operations that concern a window. Only a violation applies to the whole history.
-    fn check_window(&self, selection: &Selection<'_>, window: &Window, limits: &JudgeOptions) -> Attempt {
+    fn check_window(&self, selection: &Selection<'_>, window: &Window, limits: &CheckOptions) -> Attempt {
         let excerpt = selection.excerpt(window)?;
         let mut result = self.decide(&excerpt, Consistency::Linearizable.name(), limits)?;
         let Some(found) = &mut result.counterexample else {
-            return Ok(plain(result.verdict, result.reason));
+            return Ok(result);
         };
         if let Some(initial) = &calls(&excerpt).initial {
             result.reason += &format!("; earlier increments that sum to {initial} are not shown");
@@ -230,18 +230,17 @@ impl<'a> Streamed<'a> {
         Ok(finding(self.ops, result, &recorded, &positions))
     }
 
-    fn decide(&self, excerpt: &Excerpt, claim: &str, limits: &JudgeOptions) -> Result<JudgedCalls> {
-        judge_calls(
-            &excerpt.history,
-            calls(excerpt),
-            &self.file,
-            self.ops.model,
-            claim,
-            limits,
-        )
+    fn decide(&self, excerpt: &Excerpt, claim: &str, limits: &CheckOptions) -> Result<Outcome> {
+        let history = Input::Calls {
+            source: &excerpt.history,
+            calls: calls(excerpt),
+            file: &self.file,
+        };
+        let claim = splitbrain_check::Claim::named(self.ops.model, claim);
+        Ok(check(history, &claim, limits)?.with_inline_warnings())
     }
 
-    fn check_excerpt(&self, excerpt: &Excerpt, claim: &str, limits: &JudgeOptions) -> Result<Finding> {
+    fn check_excerpt(&self, excerpt: &Excerpt, claim: &str, limits: &CheckOptions) -> Result<Outcome> {
         let result = self.decide(excerpt, claim, limits)?;
         Ok(finding(
             self.ops,
@@ -251,7 +250,7 @@ impl<'a> Streamed<'a> {
         ))
     }
 
-    fn check_loaded(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Attempt {
+    fn check_loaded(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Attempt {
         let run = RunHistory::read(self.test, &self.file)?;
         Ok(run.checker(self.context).check(claim, modes, &limits.renewed())?)
     }
@@ -265,32 +264,25 @@ fn calls(excerpt: &Excerpt) -> &Calls {
     run_history::content(&excerpt.history).expect("a stream is not a native history")
 }
 
-fn is_violation(found: &Finding) -> bool {
+fn is_violation(found: &Outcome) -> bool {
     found.verdict == ClaimVerdict::Invalid
 }
 
-fn plain(verdict: ClaimVerdict, reason: String) -> Finding {
-    Finding {
-        verdict,
-        reason,
-        allowed: Vec::new(),
-        anomaly: None,
-        shape: None,
-        counterexample: None,
-    }
-}
-
 impl ClaimChecker for Streamed<'_> {
-    fn check(&self, claim: &str, modes: &[usize], limits: &JudgeOptions) -> Result<Finding> {
+    fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome> {
         let found = self.check_streamed(claim, modes, limits).transpose();
         match found.unwrap_or_else(|| self.check_loaded(claim, modes, limits)) {
             Ok(found) => Ok(found),
             Err(Error::Read(error)) if memory::is_shortage(&error) => {
                 self.out_of_memory().insert(modes.to_vec());
-                Ok(plain(ClaimVerdict::Unknown, memory::SHORTAGE.to_owned()))
+                Ok(Outcome::new(
+                    0,
+                    ClaimVerdict::Unknown,
+                    memory::SHORTAGE.to_owned(),
+                ))
             }
             Err(Error::Read(error)) if matches!(error.problem, Problem::FileTooLong) => {
-                Ok(plain(ClaimVerdict::Unknown, TOO_LONG.to_owned()))
+                Ok(Outcome::new(0, ClaimVerdict::Unknown, TOO_LONG.to_owned()))
             }
             Err(Error::Read(error)) => Err(Failure::Input(error.to_string())),
             Err(Error::Check(failure)) => Err(failure),
@@ -311,7 +303,7 @@ impl ClaimChecker for Streamed<'_> {
         errors.too_few_informative(reads)
     }
 
-    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &JudgeOptions) {
+    fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions) {
         match claim.verdict {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid if self.ops.model.has_transactions() => {
@@ -319,7 +311,7 @@ impl ClaimChecker for Streamed<'_> {
                 claim.strongest_model = held;
                 claim
                     .reason
-                    .extend((!is_complete).then_some(super::isolation::SEARCH_CUT_SHORT));
+                    .extend((!is_complete).then_some(isolation::SEARCH_CUT_SHORT));
             }
             ClaimVerdict::Unknown if has_enough_reads && !self.out_of_memory().contains(modes) => {
                 advise_lower_rate(claim, self.ops.model);

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use splitbrain_check::abbreviate::shortened;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::Entry;
 use splitbrain_checker::history::{History, Op, OpIndex};
@@ -11,7 +12,6 @@ use super::Streamed;
 use crate::check::partition::{empty, sample::Sample};
 use crate::check::{RunHistory, run_history};
 use crate::failure::{Failure, Result};
-use crate::workload::abbreviate::shortened;
 
 /// Callers see the ops in batches of this size.
 const BATCH_OPS: usize = 4096;

@@ -1,12 +1,15 @@
 use serde_json::{Value, json};
-use splitbrain_checker::history::{CompletionDetails, Outcome, ProcessId};
+use splitbrain_check::Outcome;
+use splitbrain_check::isolation::{self, strongest_held};
+use splitbrain_checker::history::{CompletionDetails, Outcome as OpOutcome, ProcessId};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::{Streamed, WINDOW_OPS};
-use crate::check::claim_checker::{ClaimChecker, Finding};
+use crate::check::claim_checker::ClaimChecker;
 use crate::check::claims::context;
-use crate::check::isolation::{self, strongest_held};
-use crate::check::{JudgeOptions, RunHistory};
+use crate::check::run_options;
+
+use crate::check::RunHistory;
 use crate::config::options::TestOptions;
 use crate::config::test_file::Test;
 use crate::history::{Buffer, Event, Response};
@@ -203,18 +206,22 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
                 // Refuting a queue with many indeterminate removals takes a long search.
                 let odds = if op.f == "dequeue" { 48 } else { 16 };
                 let mut outcome =
-                    [Outcome::Info, Outcome::Fail, Outcome::Ok][random.below(odds).min(2) as usize];
+                    [OpOutcome::Info, OpOutcome::Fail, OpOutcome::Ok][random.below(odds).min(2) as usize];
                 let mut value = Err("error, \"quoted\"".to_owned());
                 if op.is_local() {
                     value = generator.act(Thread(thread), &op);
-                    outcome = if value.is_ok() { Outcome::Ok } else { Outcome::Fail };
+                    outcome = if value.is_ok() {
+                        OpOutcome::Ok
+                    } else {
+                        OpOutcome::Fail
+                    };
                 } else if op.f == "acquire" && server.holder.is_some() && !server.errs() {
-                    outcome = Outcome::Fail;
-                } else if outcome == Outcome::Ok {
+                    outcome = OpOutcome::Fail;
+                } else if outcome == OpOutcome::Ok {
                     value = generator.complete(Thread(thread), &op, server.respond(&op).as_object().unwrap());
                     assert!(value.is_ok(), "{value:?}");
                 } else if op.effect != Effect::Reads
-                    && (server.errs() || outcome == Outcome::Info && random.below(2) == 0)
+                    && (server.errs() || outcome == OpOutcome::Info && random.below(2) == 0)
                 {
                     server.respond(&op);
                 }
@@ -229,7 +236,7 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
             }
             Some((op, Some(response))) => {
                 record(&op, Some(&response));
-                processes[thread] += threads as u64 * u64::from(response.outcome == Outcome::Info);
+                processes[thread] += threads as u64 * u64::from(response.outcome == OpOutcome::Info);
                 if time >= LOAD_STEPS + 50 {
                     finals[thread] = response.value.ok().or(finals[thread].take());
                 }
@@ -271,7 +278,7 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
     let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
     let mut coverage = Coverage::default();
     for seed in seeds(count) {
-        let limits = JudgeOptions::of_run(test.check_time_limit);
+        let limits = run_options(test.check_time_limit);
         std::fs::write(&file, history(&test, seed)).unwrap();
         let whole = RunHistory::read(&test, file.path()).unwrap();
         let checker = whole.checker(context(&test).unwrap());
@@ -316,7 +323,7 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
     coverage
 }
 
-fn assert_refers_to(whole: &RunHistory<'_>, found: &Finding, case: &str) {
+fn assert_refers_to(whole: &RunHistory<'_>, found: &Outcome, case: &str) {
     for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
         let op = &whole.history.ops[shown.index as usize];
         assert_eq!(shown.start_ns, op.invoked_ns, "{case}");
@@ -399,7 +406,7 @@ fn excerpts_of_valid_histories_show_no_violation() {
         let (test, claim) = (test_of(workload), "linearizable");
         let mut checked = 0;
         for seed in seeds(100) {
-            let limits = JudgeOptions::of_run(test.check_time_limit);
+            let limits = run_options(test.check_time_limit);
             // The server makes the most mistakes with the first seed, and none with the second.
             let files = [4 * seed, 4 * seed + 3].map(|seed| {
                 let file = tempfile::NamedTempFile::new().unwrap();
@@ -465,7 +472,7 @@ fn a_value_that_no_generator_produces_is_checked_like_any_other() {
     let (test, file) = (test_of("log"), tempfile::NamedTempFile::new().unwrap());
     let text = String::from_utf8(history(&test, 3)).unwrap();
     std::fs::write(&file, text.replacen("\"0\":[]", "\"0\":[[900,\"x\"]]", 1)).unwrap();
-    let limits = JudgeOptions::of_run(test.check_time_limit);
+    let limits = run_options(test.check_time_limit);
     let found = Streamed::of(&test, file.path())
         .unwrap()
         .check(OWN_RULE, &[0, 1], &limits);

@@ -2,14 +2,15 @@
 
 use std::ops::ControlFlow;
 
+use splitbrain_check::isolation;
+use splitbrain_check::{CheckOptions, Outcome};
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::model::stream::Selection;
 use splitbrain_isolation::{Level, check_levels};
 use splitbrain_reports::results::ClaimVerdict;
 
-use super::{Attempt, Streamed, calls, plain};
-use crate::check::claim_checker::Finding;
-use crate::check::{JudgeOptions, isolation};
+use super::{Attempt, Streamed, calls};
+
 use crate::failure::Result;
 
 /// Shorter parts are checked together.
@@ -27,9 +28,9 @@ impl Streamed<'_> {
         &self,
         selection: &Selection<'_>,
         claim: &str,
-        limits: &JudgeOptions,
+        limits: &CheckOptions,
     ) -> Attempt {
-        let (mut worst, mut allowed, mut total) = (None::<Result<Finding>>, Vec::new(), 0);
+        let (mut worst, mut allowed, mut total) = (None::<Result<Outcome>>, Vec::new(), 0);
         selection.parts(&self.cuts, |part| {
             total += part.positions.len();
             // Each part has the whole time limit, until one exceeds it.
@@ -50,12 +51,16 @@ impl Streamed<'_> {
             }
             ControlFlow::Continue(())
         })?;
-        let held = plain(ClaimVerdict::Valid, isolation::held_despite(total, &allowed));
-        Ok(worst.unwrap_or(Ok(Finding { allowed, ..held }))?)
+        let held = Outcome::new(
+            total,
+            ClaimVerdict::Valid,
+            isolation::held_despite(total, &allowed),
+        );
+        Ok(worst.unwrap_or(Ok(Outcome { allowed, ..held }))?)
     }
 
     /// The strongest isolation levels that held in every part, and whether all levels were decided.
-    pub(super) fn strongest_held(&self, modes: &[usize], limits: &JudgeOptions) -> (Option<String>, bool) {
+    pub(super) fn strongest_held(&self, modes: &[usize], limits: &CheckOptions) -> (Option<String>, bool) {
         let (mut held, mut undecided) = (Vec::from_iter(Level::all()), Vec::new());
         let visited = self.select(modes, limits).parts(&self.cuts, |part| {
             let report = check_levels(

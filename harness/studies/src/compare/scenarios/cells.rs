@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use splitbrain_check::counterexample;
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{self, History, Op, ReadModeId};
@@ -20,8 +21,7 @@ use super::plan::{Group, Subject};
 use super::stalled_clock;
 use splitbrain_systems::{Asked, ReadModeInfo};
 
-use crate::check::anomaly_names::Naming;
-use crate::check::results;
+use crate::check::anomaly_names::naming;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::compare::{example, joint};
@@ -133,7 +133,7 @@ impl Finished<'_> {
             ..Options::default()
         };
         let models = Models::new(&part, ordered.versions.unwrap_or_default(), &options);
-        let naming = Naming::new(&ordered.history, ordered.versions, &self.test.read_modes);
+        let naming = naming(&ordered.history, ordered.versions, &self.test.read_modes);
         let is_violated = claim.verdict == ClaimVerdict::Invalid;
         let violated = model_of(&claim.claim).filter(|_| is_violated);
         let refutation = violated.into_iter().chain(CANDIDATES).find_map(|model| {
@@ -205,7 +205,7 @@ impl Finished<'_> {
                 Some(ops) => (AnomalyClass::StaleRead, ops),
                 None => (
                     found.class,
-                    results::counterexample(&found, &claim.read_mode, model),
+                    counterexample::of_registers(&found, &claim.read_mode, model),
                 ),
             };
             cell.anomaly = Some(class.name().to_owned());

@@ -6,19 +6,17 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::time::Duration;
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Calls, Datum, registers_as_transactions};
 use splitbrain_checker::codec::to_calls;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{Action, History, Outcome};
+use splitbrain_checker::history::{Action, History, Outcome as OpOutcome};
 use splitbrain_checker::model::{
     BadCall, BuiltIn, RuleReport, check_sequential, check_sessions, decide_calls,
 };
 use splitbrain_isolation::{Isolation, Level, Order, check_level};
-use splitbrain_reports::results::ClaimVerdict;
 
-use super::explanation::Explanation;
-use super::{JudgeOptions, Judged, isolation, rules};
-use crate::output;
+use crate::{CheckOptions, Outcome, isolation, plural, rules};
 
 /// Sequential consistency, where each op is a transaction.
 const SEQUENTIAL: Level = Level {
@@ -67,16 +65,16 @@ impl Method {
 }
 
 /// Checks the compact form of a history, within these limits.
-pub(super) type ByVersions<'a> = &'a dyn Fn(&JudgeOptions) -> Judged;
+pub(crate) type ByVersions<'a> = &'a dyn Fn(&CheckOptions) -> Outcome;
 
 /// Checks `wanted` with the first method that decides it. `by_versions` is absent if the history has no compact form, and
 /// comes first if that `has_order`. The `calls` are built only if the values must decide.
-pub(super) fn check<'a>(
+pub(crate) fn check<'a>(
     calls: impl Fn() -> Cow<'a, Calls>,
     (by_versions, has_order): (Option<ByVersions<'_>>, bool),
     wanted: Consistency,
-    options: &JudgeOptions,
-) -> Result<Judged, BadCall> {
+    options: &CheckOptions,
+) -> Result<Outcome, BadCall> {
     // `session` takes a pass for each process, so a sequential order is searched for first.
     let first = if wanted.implies(Consistency::Sequential) {
         Consistency::SessionPerKey
@@ -94,7 +92,7 @@ pub(super) fn check<'a>(
         None => methods.push(Method::Linearization),
     }
     methods.extend([Method::Transactions, Method::Interleaving]);
-    let (built, mut undecided) = (OnceCell::new(), None::<Judged>);
+    let (built, mut undecided) = (OnceCell::new(), None::<Outcome>);
     let calls = || &**built.get_or_init(&calls);
     for method in methods {
         let (proves, refutes) = method.decides(wanted);
@@ -123,11 +121,11 @@ pub(super) fn check<'a>(
     }
     Ok(undecided.unwrap_or_else(|| {
         let why = format!("`{wanted}` cannot be decided from values alone; report a version with each value");
-        Judged::unknown(calls().calls.len(), &why)
+        Outcome::unknown(calls().calls.len(), &why)
     }))
 }
 
-fn by_values(method: Method, calls: &Calls, options: &JudgeOptions) -> Result<Judged, BadCall> {
+fn by_values(method: Method, calls: &Calls, options: &CheckOptions) -> Result<Outcome, BadCall> {
     let mut limits = options.limits();
     let found = match method {
         Method::Sessions(model) => of_rule(calls, check_sessions(calls, model, &limits)?),
@@ -142,7 +140,7 @@ fn by_values(method: Method, calls: &Calls, options: &JudgeOptions) -> Result<Ju
         Method::Versions | Method::Linearization => {
             match decide_calls(calls, BuiltIn::CasRegister, &options.for_part(4).limits())? {
                 Ok(true) => held(calls),
-                _ => Judged::empty(calls.calls.len(), ClaimVerdict::Unknown),
+                _ => Outcome::empty(calls.calls.len(), ClaimVerdict::Unknown),
             }
         }
     };
@@ -153,10 +151,10 @@ fn by_values(method: Method, calls: &Calls, options: &JudgeOptions) -> Result<Ju
 }
 
 /// Checks the level `causal`, which sequential consistency implies.
-pub(super) fn by_level(calls: &Calls, level: Level, options: &JudgeOptions) -> Result<Judged, BadCall> {
+pub(crate) fn by_level(calls: &Calls, level: Level, options: &CheckOptions) -> Result<Outcome, BadCall> {
     // Its errors use the terms of registers, and isolation levels do not exclude a read from the future.
     let mut legal = by_values(Method::Sessions(Consistency::Legal), calls, options)?;
-    if legal.explanation.as_ref().and_then(Explanation::class) == Some("future-read") {
+    if legal.explanation.as_ref().and_then(|it| it.class) == Some("future-read") {
         legal
             .counterexample
             .iter_mut()
@@ -175,13 +173,13 @@ pub(super) fn by_level(calls: &Calls, level: Level, options: &JudgeOptions) -> R
 }
 
 /// Checks an isolation level, with each op as a transaction.
-fn as_transactions(calls: &Calls, level: Level, options: &JudgeOptions) -> Result<Judged, BadCall> {
+fn as_transactions(calls: &Calls, level: Level, options: &CheckOptions) -> Result<Outcome, BadCall> {
     let (txns, is_exact) = registers_as_transactions(calls, level == SEQUENTIAL);
     let report = check_level(&txns, level, &isolation::limits(&options.for_part(2)))?;
-    let found = isolation::judged_by_calls(calls, &report, level);
+    let found = isolation::outcome_of_calls(calls, &report, level);
     Ok(match found.verdict {
         ClaimVerdict::Valid if is_exact => held(calls),
-        ClaimVerdict::Valid => Judged::unknown(
+        ClaimVerdict::Valid => Outcome::unknown(
             calls.calls.len(),
             "no violation was found, but the value that a cas saw is not known if it failed or timed out",
         ),
@@ -189,32 +187,32 @@ fn as_transactions(calls: &Calls, level: Level, options: &JudgeOptions) -> Resul
     })
 }
 
-fn of_rule(calls: &Calls, report: RuleReport) -> Judged {
-    rules::judged(calls, report, "", BuiltIn::CasRegister.into(), true)
+fn of_rule(calls: &Calls, report: RuleReport) -> Outcome {
+    rules::of_report(calls, report, "", BuiltIn::CasRegister.into(), true)
 }
 
-fn held(calls: &Calls) -> Judged {
+fn held(calls: &Calls) -> Outcome {
     let ops = calls.calls.len();
-    Judged {
-        reason: format!("held over {}", output::plural(ops as u64, "op")),
-        ..Judged::empty(ops, ClaimVerdict::Valid)
+    Outcome {
+        reason: format!("held over {}", plural(ops as u64, "op")),
+        ..Outcome::empty(ops, ClaimVerdict::Valid)
     }
 }
 
 /// The calls of a compact history. A failed cas that reports the value it found is a read. One that does not constrains
 /// only a total order.
-pub(super) fn calls_of(history: &History, wanted: Consistency) -> Calls {
+pub(crate) fn calls_of(history: &History, wanted: Consistency) -> Calls {
     let mut calls = to_calls(history);
     (calls.has_times, calls.failed_cas_observes) =
         (!history.is_untimed, wanted.implies(Consistency::Sequential));
     for (call, op) in calls.calls.iter_mut().zip(&history.ops) {
         match (op.action, op.outcome, op.observed) {
-            (Action::Cas { .. }, Outcome::Fail, Some(found)) => {
-                (call.f, call.argument, call.outcome) = ("read".into(), Datum::Nil, Outcome::Ok);
+            (Action::Cas { .. }, OpOutcome::Fail, Some(found)) => {
+                (call.f, call.argument, call.outcome) = ("read".into(), Datum::Nil, OpOutcome::Ok);
                 call.answer = Some(found.map_or(Datum::Nil, |value| Datum::Int(value.0)));
             }
             // A failure without an error counts as a failed comparison.
-            (_, Outcome::Fail, _) => {
+            (_, OpOutcome::Fail, _) => {
                 call.error = (op.error != Some(PRECONDITION_FAILED)).then_some(Datum::Nil);
             }
             _ => {}

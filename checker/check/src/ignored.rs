@@ -10,7 +10,7 @@ use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BuiltIn, Model, TimedOp, check_model};
 
 /// Why `calls`, which are linearizable under `model`, do not pass.
-pub(super) fn contradiction(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<String> {
+pub(crate) fn contradiction(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<String> {
     const FIX: &str = "if they are only acknowledgements, complete each update with its argument";
     match model {
         BuiltIn::Counter if !counts_are_possible(calls, limits) => Some(format!(

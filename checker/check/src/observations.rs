@@ -1,19 +1,20 @@
 //! Whether a valid history could have been invalid.
 
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::{Call, Calls};
-use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome};
 use splitbrain_checker::model::BuiltIn;
-use splitbrain_reports::results::ClaimVerdict;
 
-use super::Judged;
-use crate::workload::Model;
+use crate::{Model, Outcome};
 
 /// Why a valid verdict is weak evidence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Weakness {
+pub enum Weakness {
+    /// No operation returned a result.
     NothingRead,
     /// The same for a model of another crate, whose other operations may have returned results that were checked.
     NoDeclaredRead,
+    /// Only the results of compare-and-set could have been wrong.
     OnlyCas,
     /// The reads could have shown only a value that nobody wrote.
     NoUpdate,
@@ -23,11 +24,11 @@ pub(super) enum Weakness {
 
 impl Weakness {
     /// Whether the history could not have failed.
-    pub(super) fn is_vacuous(self) -> bool {
+    fn is_vacuous(self) -> bool {
         matches!(self, Self::NothingRead | Self::NoElement)
     }
 
-    pub(super) fn text(self) -> &'static str {
+    fn text(self) -> &'static str {
         match self {
             Self::NothingRead => "nothing was read: no op returned a result that could have been wrong",
             Self::NoDeclaredRead => {
@@ -42,9 +43,9 @@ impl Weakness {
     }
 }
 
-impl Judged {
+impl Outcome {
     /// Makes a valid verdict unknown if the history could not have failed, and otherwise adds a warning.
-    pub(super) fn weaken(&mut self, weakness: Option<Weakness>) {
+    pub fn weaken(&mut self, weakness: Option<Weakness>) {
         match weakness.filter(|_| self.verdict == ClaimVerdict::Valid) {
             Some(it) if it.is_vacuous() => {
                 (self.verdict, self.reason) = (ClaimVerdict::Unknown, it.text().to_owned());
@@ -57,14 +58,14 @@ impl Judged {
     }
 }
 
-pub(super) fn of_registers(history: &History) -> Option<Weakness> {
+pub(crate) fn of_registers(history: &History) -> Option<Weakness> {
     let has = |test: &dyn Fn(&Op) -> bool| history.ops.iter().any(test);
-    if has(&|op| op.outcome == Outcome::Ok && op.action == Action::Read) {
-        let has_update = has(&|op| op.outcome == Outcome::Ok && op.action != Action::Read);
+    if has(&|op| op.outcome == OpOutcome::Ok && op.action == Action::Read) {
+        let has_update = has(&|op| op.outcome == OpOutcome::Ok && op.action != Action::Read);
         return (!has_update).then_some(Weakness::NoUpdate);
     }
     // A cas that finds another value has a result too.
-    let has_cas = has(&|op| op.outcome != Outcome::Info && matches!(op.action, Action::Cas { .. }));
+    let has_cas = has(&|op| op.outcome != OpOutcome::Info && matches!(op.action, Action::Cas { .. }));
     Some(if has_cas {
         Weakness::OnlyCas
     } else {
@@ -74,7 +75,7 @@ pub(super) fn of_registers(history: &History) -> Option<Weakness> {
 
 /// The kinds of evidence that the calls of a history have provided so far.
 #[derive(Default)]
-pub(super) struct Evidence {
+pub struct Evidence {
     has_read: bool,
     has_update: bool,
     /// Whether a read returned an element, which shows that an indeterminate update succeeded.
@@ -82,9 +83,10 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
-    pub(super) fn add(&mut self, call: &Call, model: Model) {
+    /// Takes a call into account.
+    pub fn add(&mut self, call: &Call, model: Model) {
         self.has_read |= model.observes(call);
-        if call.outcome == Outcome::Ok {
+        if call.outcome == OpOutcome::Ok {
             self.has_update |= model.may_update(call);
             // A streamed read lacks its result if that is a long list.
             let result = call.answer.as_ref();
@@ -92,8 +94,8 @@ impl Evidence {
         }
     }
 
-    /// Once this is `None`, further calls do not change it.
-    pub(super) fn weakness(&self, model: Model) -> Option<Weakness> {
+    /// Why a valid verdict would be weak evidence. Once this is `None`, further calls do not change it.
+    pub fn weakness(&self, model: Model) -> Option<Weakness> {
         match model.built_in() {
             None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
             Some(_) if !self.has_read => Some(Weakness::NothingRead),
@@ -105,7 +107,7 @@ impl Evidence {
     }
 }
 
-pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<Weakness> {
+pub(crate) fn of_calls(calls: &Calls, model: Model) -> Option<Weakness> {
     let mut evidence = Evidence::default();
     for call in &calls.calls {
         evidence.add(call, model);
@@ -115,6 +117,6 @@ pub(super) fn of_calls(calls: &Calls, model: Model) -> Option<Weakness> {
 }
 
 /// The weakness of a history, given whether any operation returned a result.
-pub(super) fn unless(is_observed: bool) -> Option<Weakness> {
+pub(crate) fn unless(is_observed: bool) -> Option<Weakness> {
     (!is_observed).then_some(Weakness::NothingRead)
 }

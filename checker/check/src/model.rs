@@ -8,7 +8,7 @@ use splitbrain_checker::codec::{self, Format, Imported};
 use splitbrain_checker::history::{Outcome, ReadError};
 use splitbrain_checker::model::BuiltIn;
 
-use crate::checker::Checker;
+use crate::custom::Checker;
 
 /// The model that checks a history.
 #[derive(Clone, Copy)]
@@ -141,7 +141,8 @@ impl Model {
     }
 
     /// Whether it has read-only operations. A dequeue is not one.
-    pub(crate) fn has_reads(self) -> bool {
+    #[must_use]
+    pub fn has_reads(self) -> bool {
         !self.is_one_of(&[BuiltIn::Queue, BuiltIn::FifoQueue])
     }
 
@@ -211,7 +212,7 @@ impl Model {
                 .as_ref()
                 .and_then(Datum::elements)
                 .is_some_and(|steps| steps.iter().any(is_read)),
-            (Self::Custom(checker), _) => checker.effect(call) != Some(crate::ops::Effect::Writes),
+            (Self::Custom(checker), _) => checker.effect(call) != Some(crate::Effect::Writes),
             // An update may return the count, or whether it changed the set.
             (Self::BuiltIn(M::Counter), _)
                 if let Some(count @ Datum::Int(_)) = &call.answer
@@ -250,7 +251,7 @@ mod tests {
     use splitbrain_checker::model::BadCall;
 
     use super::*;
-    use crate::checker::Verdict;
+    use crate::custom::Verdict;
 
     struct Undecided;
 

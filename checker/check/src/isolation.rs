@@ -1,69 +1,36 @@
-//! `check` of transactions: which isolation levels held, and whether the one asked for did.
+//! Checks transactions against an isolation level, and finds the levels that held.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::Serialize;
-use splitbrain_checker::Verdict;
 use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::{Content, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::model::{BuiltIn, CallsCounterexample, check_calls};
+use splitbrain_checker::{ClaimVerdict, Verdict};
 use splitbrain_isolation::{
     Anomaly, Isolation, Level, Options, Order, Report, check_level, check_levels, prove,
 };
-use splitbrain_reports::results::{ClaimVerdict, Counterexample, CycleStep};
 
-use super::counterexample::{bad_call, counterexample};
-use super::{Certified, JudgeOptions, Judged, rules};
-use crate::config::catalog;
-use crate::failure::{Failure, Result};
-use crate::workload::Model;
-use crate::{names, output};
+use crate::counterexample::{bad_call, counterexample};
+use crate::{
+    Certified, CheckOptions, Claim, Counterexample, CycleStep, Error, Model, Outcome, Result, plural, rules,
+};
 
 /// The reason of a level that held over so many transactions, with the anomalies that it `allowed`.
-pub(super) fn held_despite(txns: usize, allowed: &[String]) -> String {
-    let held = format!("held over {}", output::plural(txns as u64, "transaction"));
+pub fn held_despite(txns: usize, allowed: &[String]) -> String {
+    let held = format!("held over {}", plural(txns as u64, "transaction"));
     allowed.iter().fold(held, |reason, name| {
         format!("{reason}, despite the anomaly `{name}`")
     })
 }
 
-/// The consistency model that a name stands for. That of an isolation level stands for linearizability, the strongest of them.
-pub fn wanted(name: &str) -> Result<Consistency> {
-    if name.parse::<Level>().is_ok() {
-        return Ok(Consistency::Linearizable);
-    }
-    let stronger = match &*name.to_ascii_lowercase() {
-        "causal-cerone" | "pram" => Some("causal"),
-        "update-serializable" | "pl-3u" => Some("serializable"),
-        "forward-consistent-view"
-        | "pl-fcv"
-        | "monotonic-snapshot-read"
-        | "pl-msr"
-        | "monotonic-view"
-        | "pl-2l"
-        | "update-atomic" => Some("snapshot-isolation"),
-        _ => None,
-    };
-    if let Some(stronger) = stronger {
-        return Err(Failure::Usage(format!(
-            "Elle's model `{name}` is not supported; check `{stronger}`, which implies it"
-        )));
-    }
-    let known = || {
-        Consistency::all()
-            .map(Consistency::name)
-            .chain(Level::all().map(Level::name))
-    };
-    catalog::model(name).map_err(|_| names::unknown("consistency model", name, known()))
-}
-
 /// That an isolation level is asked of what has none.
-pub fn refusal(file: &Path, level: Level, what: &str) -> Failure {
+pub fn refusal(file: &Path, level: Level, what: &str) -> Error {
     let models = Vec::from_iter(Consistency::all().map(Consistency::name)).join(", ");
-    Failure::Usage(format!(
+    Error::Usage(format!(
         "`{level}` is a transaction isolation level, but {} contains {what}; check it for one of {models}",
         file.display()
     ))
@@ -76,7 +43,7 @@ pub fn has_transactions(model: BuiltIn) -> bool {
 }
 
 /// The strongest isolation levels that transactions kept; `None` where they kept none, or it is not known.
-pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> (Option<String>, bool) {
+pub fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> (Option<String>, bool) {
     let Some(Ok(report)) = has_transactions(model).then(|| check_levels(calls, limits)) else {
         return (None, true);
     };
@@ -85,17 +52,17 @@ pub(crate) fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) ->
 }
 
 /// Ends the reason of a violated claim for which some levels were not decided.
-pub(super) const SEARCH_CUT_SHORT: &str = " (some weaker levels were not decided, and may have held)";
+pub const SEARCH_CUT_SHORT: &str = " (some weaker levels were not decided, and may have held)";
 
 /// The names of those of these levels that no other implies.
-pub(super) fn strongest(held: &[Level]) -> Option<String> {
+pub fn strongest(held: &[Level]) -> Option<String> {
     let names: Vec<&str> = Level::strongest(held).into_iter().map(Level::name).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// What a check of levels may cost.
 #[must_use]
-pub fn limits(options: &JudgeOptions) -> Options {
+pub fn limits(options: &CheckOptions) -> Options {
     let options = options.limits();
     Options {
         time_limit: options.time_limit,
@@ -105,9 +72,9 @@ pub fn limits(options: &JudgeOptions) -> Options {
 
 /// The limits for describing a violation by the levels that held. No verdict depends on that search, and a few hundred
 /// transactions can make it exponential.
-pub(super) fn limits_of_description(options: &JudgeOptions, calls: &Calls) -> Options {
+pub fn limits_of_description(options: &CheckOptions, calls: &Calls) -> Options {
     // A run stores the levels for comparisons, whereas `check` can be asked for any of them.
-    let per_txn = Duration::from_micros(if options.is_of_run() { 2_000 } else { 10 });
+    let per_txn = Duration::from_micros(if options.run.is_some() { 2_000 } else { 10 });
     let (limits, time) = (
         limits(options),
         Duration::from_secs(5) + per_txn * calls.calls.len() as u32,
@@ -118,47 +85,48 @@ pub(super) fn limits_of_description(options: &JudgeOptions, calls: &Calls) -> Op
     }
 }
 
-/// Judges transactions by one level.
-pub fn judge(
+/// Checks transactions against one level.
+pub(crate) fn check(
     read: &Imported,
     calls: &Calls,
     file: &Path,
     model: BuiltIn,
     level: Level,
-    options: &JudgeOptions,
-) -> Result<Judged> {
+    claim: &Claim,
+    options: &CheckOptions,
+) -> Result<Outcome> {
     let is_bank = matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank);
     if !has_transactions(model) && !is_bank {
         return Err(refusal(file, level, &format!("objects of the model `{model}`")));
     }
     if is_bank && Model::from(model).has_only_reads(&calls.calls) {
-        return Err(Failure::Usage(format!(
+        return Err(Error::Usage(format!(
             "{} contains no transfers, so no isolation level can be checked; omit --consistency",
             file.display()
         )));
     }
     let report = check_level(calls, level, &limits(&options.but_for_part(4)))
         .map_err(|bad| bad_call(read, file, &bad))?;
-    let mut judged = judged_by_calls(calls, &report, level);
-    if judged.verdict == ClaimVerdict::Unknown && has_transactions(model) {
-        judged = by_other_means(calls, model, level, &report, options).unwrap_or(judged);
+    let mut outcome = outcome_of_calls(calls, &report, level);
+    if outcome.verdict == ClaimVerdict::Unknown && has_transactions(model) {
+        outcome = by_other_means(calls, model, level, &report, options).unwrap_or(outcome);
     }
     // Levels know no overdrafts. Serializable transfers make none, since each looks at the balance first.
     if model == BuiltIn::Bank
         && level.isolation == Isolation::Serializable
-        && judged.verdict != ClaimVerdict::Invalid
+        && outcome.verdict != ClaimVerdict::Invalid
     {
-        let by_rule = rules::of_bank(read, calls, file, options)?;
+        let by_rule = rules::of_bank(read, calls, file, claim, options)?;
         if by_rule.verdict != ClaimVerdict::Valid {
             return Ok(by_rule);
         }
     }
     let proof = options
-        .certifies()
+        .certifies
         .then(|| prove(calls, &report, level, &limits(options)));
-    Ok(Judged {
+    Ok(Outcome {
         certificate: proof.map(|proof| Certified::Isolation(level, proof)),
-        ..judged
+        ..outcome
     })
 }
 
@@ -169,20 +137,20 @@ fn by_other_means(
     model: BuiltIn,
     level: Level,
     report: &Report,
-    options: &JudgeOptions,
-) -> Option<Judged> {
+    options: &CheckOptions,
+) -> Option<Outcome> {
     let txns = calls.calls.len();
     match check_calls(calls, model, &options.but_for_part(4).limits()).map(|found| found.verdict) {
         Ok(Verdict::Valid) if level.order == Order::Free || has_serial_sessions(calls) => {
-            let reason = format!("held over {}", output::plural(txns as u64, "transaction"));
-            return Some(judged(txns, ClaimVerdict::Valid, reason));
+            let reason = format!("held over {}", plural(txns as u64, "transaction"));
+            return Some(Outcome::new(txns, ClaimVerdict::Valid, reason));
         }
         Ok(Verdict::Invalid(found)) if level == Level::STRICT => {
             let mut shown = counterexample(calls, &found);
             level.name().clone_into(&mut shown.model);
-            return Some(Judged {
+            return Some(Outcome {
                 counterexample: Some(shown),
-                ..judged(txns, ClaimVerdict::Invalid, found.reason)
+                ..Outcome::new(txns, ClaimVerdict::Invalid, found.reason)
             });
         }
         _ => {}
@@ -190,11 +158,11 @@ fn by_other_means(
     report.limit.as_ref()?;
     let mut all = check_levels(calls, &limits(options)).ok()?;
     all.anomalies.retain(|anomaly| anomaly.breaks(level));
-    Some(judged_by_calls(calls, &all, level)).filter(|judged| judged.verdict != ClaimVerdict::Unknown)
+    Some(outcome_of_calls(calls, &all, level)).filter(|outcome| outcome.verdict != ClaimVerdict::Unknown)
 }
 
 /// Whether each transaction returned before the next of its process began, so that real time implies the order of sessions.
-pub(super) fn has_serial_sessions(calls: &Calls) -> bool {
+pub(crate) fn has_serial_sessions(calls: &Calls) -> bool {
     let mut ends = BTreeMap::new();
     calls.calls.iter().all(|call| {
         let end = ends.entry(&call.process).or_insert(None);
@@ -204,19 +172,19 @@ pub(super) fn has_serial_sessions(calls: &Calls) -> bool {
     })
 }
 
-pub(super) fn judged_by_calls(calls: &Calls, report: &Report, level: Level) -> Judged {
-    judged_by(calls.calls.len(), report, level, |anomaly, reason| {
+pub(crate) fn outcome_of_calls(calls: &Calls, report: &Report, level: Level) -> Outcome {
+    outcome_of(calls.calls.len(), report, level, |anomaly, reason| {
         shown(calls, &anomaly.calls, level, reason)
     })
 }
 
 /// The verdict on a level that was looked at, of so many transactions; `show` makes a counterexample of an anomaly and its reason.
-pub(super) fn judged_by(
+pub(crate) fn outcome_of(
     txns: usize,
     report: &Report,
     level: Level,
     show: impl Fn(&Anomaly, &str) -> Counterexample,
-) -> Judged {
+) -> Outcome {
     let is_held = report.verdict(level) == Some(ClaimVerdict::Valid);
     let suspicious = report.suspicious.iter().filter(|_| is_held);
     let allowed: Vec<String> = suspicious.clone().map(ToString::to_string).collect();
@@ -245,11 +213,11 @@ pub(super) fn judged_by(
         cycle: anomaly.dependencies().map(step).collect(),
         ..show(anomaly, &reason)
     });
-    Judged {
+    Outcome {
         counterexample,
         warnings,
         allowed,
-        ..judged(txns, verdict, reason)
+        ..Outcome::new(txns, verdict, reason)
     }
 }
 
@@ -258,8 +226,8 @@ pub(crate) struct Strict(Report);
 
 impl Strict {
     /// `None` where nothing is known, or a witness is wanted, which needs a search.
-    pub(crate) fn of(calls: &Calls, model: BuiltIn, options: &JudgeOptions) -> Option<Self> {
-        if !has_transactions(model) || options.certifies() {
+    pub(crate) fn of(calls: &Calls, model: BuiltIn, options: &CheckOptions) -> Option<Self> {
+        if !has_transactions(model) || options.certifies {
             return None;
         }
         // The search, which comes next, needs time as well.
@@ -268,7 +236,7 @@ impl Strict {
     }
 
     /// That they are: then they are linearizable, which is the same of transactions.
-    pub(crate) fn held(&self, calls: &Calls) -> Option<Judged> {
+    pub(crate) fn held(&self, calls: &Calls) -> Option<Outcome> {
         let Self(report) = self;
         if report.verdict(Level::STRICT) != Some(ClaimVerdict::Valid) {
             return None;
@@ -277,28 +245,18 @@ impl Strict {
     }
 
     /// That they are not, with a cycle in the place of what a search would show.
-    pub(crate) fn broken(&self, calls: &Calls) -> Option<Judged> {
+    pub(crate) fn broken(&self, calls: &Calls) -> Option<Outcome> {
         let is_broken = self.0.verdict(Level::STRICT) == Some(ClaimVerdict::Invalid);
-        is_broken.then(|| judged_by_calls(calls, &self.0, Level::STRICT))
+        is_broken.then(|| outcome_of_calls(calls, &self.0, Level::STRICT))
     }
 }
 
 /// That so many transactions are strictly serializable, on keys that are in so many groups.
-pub(super) fn held(txns: usize, groups: usize, warning: Option<&str>) -> Judged {
-    let (ops, objects) = (
-        output::plural(txns as u64, "op"),
-        output::plural(groups as u64, "object"),
-    );
-    Judged {
+pub(crate) fn held(txns: usize, groups: usize, warning: Option<&str>) -> Outcome {
+    let (ops, objects) = (plural(txns as u64, "op"), plural(groups as u64, "object"));
+    Outcome {
         warnings: warning.into_iter().map(str::to_owned).collect(),
-        ..judged(txns, ClaimVerdict::Valid, format!("held over {ops} on {objects}"))
-    }
-}
-
-fn judged(ops: usize, verdict: ClaimVerdict, reason: String) -> Judged {
-    Judged {
-        reason,
-        ..Judged::empty(ops, verdict)
+        ..Outcome::new(txns, ClaimVerdict::Valid, format!("held over {ops} on {objects}"))
     }
 }
 
@@ -315,7 +273,7 @@ fn in_words(anomaly: &Anomaly) -> String {
 }
 
 /// A counterexample of the calls at these places.
-pub(super) fn shown(calls: &Calls, places: &[u32], level: Level, reason: &str) -> Counterexample {
+pub(crate) fn shown(calls: &Calls, places: &[u32], level: Level, reason: &str) -> Counterexample {
     let found = CallsCounterexample {
         object: None,
         culprit: places[0],
@@ -342,38 +300,43 @@ pub(super) fn shown(calls: &Calls, places: &[u32], level: Level, reason: &str) -
 #[derive(Debug, Serialize)]
 pub struct IsolationReport {
     /// The strongest levels that held.
-    held: Vec<&'static str>,
+    pub held: Vec<&'static str>,
     /// The weakest that were broken.
-    broken: Vec<&'static str>,
-    anomalies: Vec<ShownAnomaly>,
+    pub broken: Vec<&'static str>,
+    /// The anomalies that violate them.
+    pub anomalies: Vec<ShownAnomaly>,
     /// Whether the search for the levels that held reached a limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    incomplete: bool,
+    pub incomplete: bool,
 }
 
+/// An anomaly of an [`IsolationReport`].
 #[derive(Debug, Serialize)]
-struct ShownAnomaly {
-    name: String,
+pub struct ShownAnomaly {
+    /// Its name.
+    pub name: String,
     /// The transactions that show it, by their index in the history: T1, T2 and so on of `steps`.
     ops: Vec<u32>,
     cycle: Option<String>,
     steps: Vec<String>,
+    /// Its description.
     #[serde(skip)]
-    in_words: String,
+    pub in_words: String,
 }
 
 impl IsolationReport {
-    /// Of a history of transactions that was judged without asking for a level.
+    /// Of a history of transactions that was checked without a level.
     pub fn of(
         read: &Imported,
         model: BuiltIn,
         verdict: ClaimVerdict,
-        options: &JudgeOptions,
+        claim: &Claim,
+        options: &CheckOptions,
     ) -> Option<Self> {
         let Content::Calls(calls) = &read.content else {
             return None;
         };
-        if !has_transactions(model) || options.level().is_some() {
+        if !has_transactions(model) || claim.level().is_some() {
             return None;
         }
         if verdict == ClaimVerdict::Valid {
@@ -411,31 +374,5 @@ impl IsolationReport {
             anomalies: report.anomalies.iter().map(anomaly).collect(),
             incomplete: report.limit.is_some(),
         }
-    }
-
-    /// For people; with `explain` each anomaly in words.
-    pub fn prose(&self, explain: bool, width: usize) -> String {
-        let list = |names: &[&str]| {
-            if names.is_empty() {
-                "none".to_owned()
-            } else {
-                names.join(", ")
-            }
-        };
-        let mut text = format!("isolation levels that held: {}", list(&self.held));
-        if !self.broken.is_empty() {
-            let names: Vec<&str> = self.anomalies.iter().map(|anomaly| &*anomaly.name).collect();
-            text.push_str(&format!(
-                "; violated: {}, by {}",
-                list(&self.broken),
-                names.join(", ")
-            ));
-        }
-        text.extend(self.incomplete.then_some(SEARCH_CUT_SHORT));
-        let mut text = output::paragraph(&text, 2, width);
-        for anomaly in self.anomalies.iter().filter(|_| explain) {
-            text.push_str(&output::paragraph(&anomaly.in_words, 4, width));
-        }
-        text
     }
 }

@@ -1,50 +1,36 @@
-//! `check` of what is no linearizable object: workloads that have a rule of their own, such as that all ids differ, and sets and
-//! counters that need only show in the end what was added.
+//! Checks the rule of a workload, eventual consistency, or the rule of a custom checker.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use splitbrain_checker::Verdict;
 use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::Outcome;
+use splitbrain_checker::history::Outcome as OpOutcome;
 use splitbrain_checker::model::{
     BuiltIn, CallsCounterexample, RuleReport, Violation, check_eventual, check_rule,
 };
-use splitbrain_reports::results::ClaimVerdict;
+use splitbrain_checker::{ClaimVerdict, Verdict};
 
-use super::calls::has_unordered_sessions;
-use super::counterexample::{bad_call, counterexample};
-use super::explanation::Explanation;
-use super::{JudgeOptions, Judged};
-use crate::failure::{Failure, Result};
-use crate::output;
-use crate::workload::Model;
-use crate::workload::checker::{self as custom, Checker, describe};
-use crate::workload::ops::{EVENTUAL, OWN_RULE};
+use crate::calls::has_unordered_sessions;
+use crate::counterexample::{bad_call, counterexample};
+use crate::custom::{self, Checker, describe};
+use crate::explanation::Explanation;
+use crate::{CheckOptions, Claim, EVENTUAL, Error, Model, OWN_RULE, Outcome, Result, plural};
 
-/// What `model` is held to, by name: `consistency`, or what it has instead.
-pub fn held_to(model: Model, consistency: &'static str, options: &JudgeOptions) -> &'static str {
-    match model.has_rule() {
-        _ if options.is_eventual() => EVENTUAL,
-        true => OWN_RULE,
-        false => consistency,
-    }
-}
-
-/// Judges calls by the rule of their model, or for what is there in the end; `None` where neither is asked for.
-pub fn judge(
+/// Checks the rule of the model, or eventual consistency. `None` if the claim is neither.
+pub(crate) fn check(
     read: &Imported,
     calls: &Calls,
     model: BuiltIn,
     file: &Path,
-    consistency: Consistency,
-    options: &JudgeOptions,
-) -> Result<Option<Judged>> {
-    let usage = |message: String| Err(Failure::Usage(message));
-    let check = match (options.is_eventual(), model.has_rule()) {
+    claim: &Claim,
+    options: &CheckOptions,
+) -> Result<Option<Outcome>> {
+    let consistency = claim.consistency();
+    let usage = |message: String| Err(Error::Usage(message));
+    let check = match (consistency == Consistency::Eventual, model.has_rule()) {
         (false, false) => return Ok(None),
         (true, _) if matches!(model, BuiltIn::Register | BuiltIn::CasRegister) => return Ok(None),
         (true, _) if !model.is_eventual() => {
@@ -64,37 +50,38 @@ pub fn judge(
         }
         (false, true) => check_rule,
     };
-    if matches!(model, BuiltIn::Bank | BuiltIn::OverdraftBank) && options.consistency().is_some() {
-        output::note(
-            "note: only the bank's total is checked; --consistency strict-serializable checks each balance",
-        );
-    }
-    if options.certifies() {
+    if options.certifies {
         return usage(format!(
             "only linearizable objects have witnesses, but {} is checked as `{model}` for `{}`, where the \
              counterexample is the evidence; omit --witness",
             file.display(),
-            held_to(model.into(), consistency.name(), options)
+            claim.name(model.into())
         ));
     }
     let report =
         check(calls, read.marks(), model, &options.limits()).map_err(|bad| bad_call(read, file, &bad))?;
-    let rule = held_to(model.into(), consistency.name(), options);
-    Ok(Some(judged(
+    let rule = claim.name(model.into());
+    Ok(Some(of_report(
         calls,
         report,
         rule,
         model.into(),
-        options.model().is_some(),
+        claim.model.is_some(),
     )))
 }
 
-/// Judges calls by the rule of a bank without overdrafts.
-pub(super) fn of_bank(read: &Imported, calls: &Calls, file: &Path, options: &JudgeOptions) -> Result<Judged> {
+/// Checks the rule of a bank without overdrafts.
+pub(crate) fn of_bank(
+    read: &Imported,
+    calls: &Calls,
+    file: &Path,
+    claim: &Claim,
+    options: &CheckOptions,
+) -> Result<Outcome> {
     let report = check_rule(calls, read.marks(), BuiltIn::Bank, &options.limits());
     let report = report.map_err(|bad| bad_call(read, file, &bad))?;
-    let is_named = options.model().is_some();
-    Ok(judged(calls, report, OWN_RULE, BuiltIn::Bank.into(), is_named))
+    let is_named = claim.model.is_some();
+    Ok(of_report(calls, report, OWN_RULE, BuiltIn::Bank.into(), is_named))
 }
 
 /// The verdict on a history without invocations, given the verdict on the order of its file.
@@ -129,16 +116,17 @@ fn in_file_order(calls: &[Call]) -> Vec<Call> {
 }
 
 /// Checks calls with a checker from another crate.
-pub(super) fn by_custom(
+pub(crate) fn by_custom(
     read: &Imported,
     calls: &Calls,
     file: &Path,
     checker: &'static dyn Checker,
-    options: &JudgeOptions,
-) -> Result<Judged> {
+    claim: &Claim,
+    options: &CheckOptions,
+) -> Result<Outcome> {
     let name = checker.name();
-    if options.consistency().is_some() || options.certifies() {
-        return Err(Failure::Usage(format!(
+    if claim.guarantee.is_some() || options.certifies {
+        return Err(Error::Usage(format!(
             "the model `{name}` has its own rule and no witnesses; omit --consistency and --witness"
         )));
     }
@@ -153,11 +141,7 @@ pub(super) fn by_custom(
             checked => checked,
         }
     }));
-    let checked = checked.map_err(|_| {
-        Failure::host(format!(
-            "the checker `{name}` panicked; its message is on standard error"
-        ))
-    })?;
+    let checked = checked.map_err(|_| Error::Panicked(name))?;
     let verdict = match checked.map_err(|bad| bad_call(read, file, &bad))? {
         custom::Verdict::Valid => Verdict::Valid,
         custom::Verdict::Unknown(why) => Verdict::Unknown(why),
@@ -185,7 +169,7 @@ pub(super) fn by_custom(
     let ok = calls
         .calls
         .iter()
-        .filter(|call| call.outcome == Outcome::Ok)
+        .filter(|call| call.outcome == OpOutcome::Ok)
         .count();
     let report = RuleReport {
         verdict,
@@ -193,30 +177,36 @@ pub(super) fn by_custom(
         counts: vec![("ok", ok as u64)],
         warnings: Vec::new(),
     };
-    let mut judged = judged(calls, report, OWN_RULE, Model::Custom(checker), true);
-    judged
+    let mut outcome = of_report(calls, report, OWN_RULE, Model::Custom(checker), true);
+    outcome
         .explanation
         .iter_mut()
         .for_each(Explanation::forget_minimality);
-    for op in judged.counterexample.iter_mut().flat_map(|found| &mut found.ops) {
+    for op in outcome.counterexample.iter_mut().flat_map(|found| &mut found.ops) {
         (op.text, op.in_short) = (describe(&calls.calls[op.index as usize]), None);
     }
-    Ok(judged)
+    Ok(outcome)
 }
 
-pub(super) fn judged(calls: &Calls, report: RuleReport, rule: &str, model: Model, is_named: bool) -> Judged {
+pub(crate) fn of_report(
+    calls: &Calls,
+    report: RuleReport,
+    rule: &str,
+    model: Model,
+    is_named: bool,
+) -> Outcome {
     of_excerpt(calls, calls.calls.len(), report, rule, model, is_named)
 }
 
 /// The same if `calls` need only include the counterexample. The history has `ops` operations.
-pub(super) fn of_excerpt(
+pub fn of_excerpt(
     calls: &Calls,
     ops: usize,
     report: RuleReport,
     rule: &str,
     model: Model,
     is_named: bool,
-) -> Judged {
+) -> Outcome {
     let RuleReport {
         verdict,
         objects,
@@ -226,30 +216,30 @@ pub(super) fn of_excerpt(
     let figures: Vec<String> = (counts.iter().filter(|(_, count)| *count > 0))
         .map(|(name, count)| format!("{name} {count}"))
         .collect();
-    let mut judged = Judged {
+    let mut outcome = Outcome {
         reason: format!(
             "held over {} on {}: {}",
-            output::plural(ops as u64, "op"),
-            output::plural(objects as u64, "object"),
+            plural(ops as u64, "op"),
+            plural(objects as u64, "object"),
             match figures.is_empty() {
                 true => "nothing was counted".to_owned(),
                 false => figures.join(", "),
             }
         ),
-        ..Judged::empty(ops, ClaimVerdict::Valid)
+        ..Outcome::empty(ops, ClaimVerdict::Valid)
     };
     let mut kind = None;
     match verdict {
-        Verdict::Valid => judged.warnings = warnings,
-        Verdict::Unknown(why) => (judged.verdict, judged.reason) = (ClaimVerdict::Unknown, why),
+        Verdict::Valid => outcome.warnings = warnings,
+        Verdict::Unknown(why) => (outcome.verdict, outcome.reason) = (ClaimVerdict::Unknown, why),
         Verdict::Invalid(violation) => {
             let found = &violation.counterexample;
-            judged.reason.clone_from(&found.reason);
-            judged.verdict = ClaimVerdict::Invalid;
+            outcome.reason.clone_from(&found.reason);
+            outcome.verdict = ClaimVerdict::Invalid;
             // Nobody said which of the two was promised.
             if let (Some(other), false) = (violation.allowed_by, is_named) {
-                judged.verdict = ClaimVerdict::Unknown;
-                judged.reason.push_str(&format!(
+                outcome.verdict = ClaimVerdict::Unknown;
+                outcome.reason.push_str(&format!(
                     "; the history does not show whether that is allowed: pass --model {other} if it is, or \
                      --model {model} if it is not"
                 ));
@@ -258,13 +248,13 @@ pub(super) fn of_excerpt(
                 rule.clone_into(&mut found.model);
                 // A rule looks at all ops as they ended.
                 found.ops.iter_mut().for_each(|op| op.counts_as = None);
-                judged.counterexample = Some(found);
+                outcome.counterexample = Some(found);
                 kind = Some(violation.kind);
             }
         }
     }
-    judged.explanation = Some(Explanation::of_rule(kind, counts));
-    judged
+    outcome.explanation = Some(Explanation::of_rule(kind, counts));
+    outcome
 }
 
 #[cfg(test)]

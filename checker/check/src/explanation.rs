@@ -8,57 +8,52 @@ use splitbrain_checker::call::Calls;
 use splitbrain_checker::counterexample::{Counterexample, ExplainedStep};
 use splitbrain_checker::history::{History, OpIndex};
 use splitbrain_checker::model::CallsCounterexample;
-use splitbrain_reports::check::CheckedStep;
-
-use crate::output;
 
 /// So many ops are told of the end of an order that came to nothing.
 const ORDER_SHOWN: usize = 6;
 
 /// An explanation.
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Explanation {
     /// What kind of violation it is, where that has a name.
-    class: Option<&'static str>,
+    pub class: Option<&'static str>,
     /// Whether nothing can be left out of the counterexample.
     minimal: bool,
     /// The algorithms that reject the counterexample on its own.
     verified_by: Vec<&'static str>,
     /// The cycle on one line.
-    cycle: Option<String>,
+    pub cycle: Option<String>,
     /// Its steps, each followed by its reasons.
-    steps: Vec<CycleStep>,
+    pub steps: Vec<CycleStep>,
     /// Orders of the ops that explain all that had returned before the culprit, and no more.
-    dead: Vec<Dead>,
+    pub dead: Vec<Dead>,
     /// What a rule over the whole history counted, by name, also where it holds.
-    counts: BTreeMap<&'static str, u64>,
+    pub counts: BTreeMap<&'static str, u64>,
     #[serde(skip)]
     is_custom: bool,
-    /// The shape of a counterexample of compact registers, for failure signatures.
-    #[serde(skip)]
-    shape: Option<String>,
 }
 
 /// One step of the cycle, or a reason of one.
-#[derive(Debug, Serialize)]
-struct CycleStep {
+#[derive(Clone, Debug, Serialize)]
+pub struct CycleStep {
     /// 0 for a step of the cycle, more for a reason of the step before it that has less.
-    depth: usize,
+    pub depth: usize,
     before: u32,
     after: u32,
     relation: &'static str,
-    text: String,
+    /// The step in words.
+    pub text: String,
 }
 
 /// An order that came to nothing.
-#[derive(Debug, Serialize)]
-struct Dead {
+#[derive(Clone, Debug, Serialize)]
+pub struct Dead {
     /// What the object then was.
-    state: String,
+    pub state: String,
     /// The last ops of the order, in words.
-    order: Vec<String>,
+    pub order: Vec<String>,
     /// How many come before those.
-    earlier: usize,
+    pub earlier: usize,
 }
 
 impl Dead {
@@ -73,17 +68,8 @@ impl Dead {
 }
 
 impl Explanation {
-    /// What kind of violation it is, where that has a name.
-    pub fn class(&self) -> Option<&'static str> {
-        self.class
-    }
-
-    pub(super) fn shape(&self) -> Option<&str> {
-        self.shape.as_deref()
-    }
-
     /// Of a counterexample of registers.
-    pub fn of_registers(history: &History, found: &Counterexample) -> Self {
+    pub(crate) fn of_registers(history: &History, found: &Counterexample) -> Self {
         let step = |step: ExplainedStep| CycleStep {
             depth: step.depth,
             before: step.before.0,
@@ -115,12 +101,11 @@ impl Explanation {
             dead: dead.collect(),
             counts: BTreeMap::new(),
             is_custom: false,
-            shape: Some(found.shape()),
         }
     }
 
     /// Of a counterexample of calls.
-    pub fn of_calls(calls: &Calls, found: &CallsCounterexample) -> Self {
+    pub(crate) fn of_calls(calls: &Calls, found: &CallsCounterexample) -> Self {
         let name = |at: u32| {
             let call = &calls.calls[at as usize];
             format!("process {}'s {call}", call.process)
@@ -138,7 +123,6 @@ impl Explanation {
             dead: dead.collect(),
             counts: BTreeMap::new(),
             is_custom: false,
-            shape: None,
         }
     }
 
@@ -153,22 +137,12 @@ impl Explanation {
             dead: Vec::new(),
             counts: counts.into_iter().collect(),
             is_custom: false,
-            shape: None,
         }
     }
 
     /// For a checker that does not say whether its counterexample is minimal.
-    pub(super) fn forget_minimality(&mut self) {
+    pub(crate) fn forget_minimality(&mut self) {
         (self.minimal, self.is_custom) = (false, true);
-    }
-
-    /// The steps of the cycle and their reasons, in words.
-    pub fn cycle(&self) -> Vec<CheckedStep<'_>> {
-        let steps = self.steps.iter().map(|step| CheckedStep {
-            depth: step.depth,
-            text: &step.text,
-        });
-        steps.collect()
     }
 
     /// What kind of violation it is, and how sure, on a line.
@@ -192,45 +166,6 @@ impl Explanation {
             (true, None) => " No second algorithm finished checking them.".to_owned(),
             (false, _) => format!(" Confirmed by other algorithms: {}.", self.verified_by.join(", ")),
         });
-        text
-    }
-
-    /// For people, on a terminal of so many columns.
-    pub fn prose(&self, width: usize) -> String {
-        let mut text = output::wrap(&self.certainty(), width) + "\n";
-        if !self.counts.is_empty() {
-            let counts: Vec<String> = self
-                .counts
-                .iter()
-                .map(|(name, count)| format!("{name} {count}"))
-                .collect();
-            text.push_str(&output::paragraph(
-                &format!("Counts: {}.", counts.join(", ")),
-                0,
-                width,
-            ));
-        }
-        if let Some(cycle) = &self.cycle {
-            text.push_str("\nCycle of ordering constraints:\n");
-            text.push_str(&output::paragraph(cycle, 2, width));
-            for step in &self.steps {
-                let told = format!("- {}", step.text);
-                text.push_str(&output::paragraph(&told, 2 * (step.depth + 1), width));
-            }
-        }
-        if !self.dead.is_empty() {
-            let heading = "Linearizations of the ops that completed before the one marked ✗, with the resulting \
-                 states:";
-            text.push_str(&format!("\n{}\n", output::wrap(heading, width)));
-        }
-        for dead in &self.dead {
-            let before = if dead.earlier > 0 { "..., " } else { "" };
-            let order = match dead.order.is_empty() {
-                true => "before any op".to_owned(),
-                false => format!("after {before}{}", dead.order.join(", ")),
-            };
-            text.push_str(&output::paragraph(&format!("{}, {order}", dead.state), 2, width));
-        }
         text
     }
 }

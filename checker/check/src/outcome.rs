@@ -1,18 +1,25 @@
 //! The outcome of a check, whatever the kind of history.
 
 use serde::Serialize;
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::certificate::{Certificate, NoCertificate};
 use splitbrain_checker::linearizable::UnknownReason;
 use splitbrain_isolation::{Level, Proof};
-use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
-use super::explanation::Explanation;
+use crate::explanation::Explanation;
+use crate::{Counterexample, Model};
 
-/// What was judged of a file, and how it came out.
-#[derive(Debug)]
-pub struct Judged {
-    /// How many ops.
+/// The outcome of a check.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    /// The number of operations that were checked.
     pub ops: usize,
+    /// The model that was named or inferred. It is `None` for [`Input::Registers`](crate::Input::Registers).
+    pub model: Option<Model>,
+    /// The name of the anomaly, if it has one.
+    pub anomaly: Option<String>,
+    /// The shape of a counterexample of compact registers, for failure signatures.
+    pub shape: Option<String>,
     /// The mode that was asked for, or the one that decides the verdict on several.
     pub read_mode: Option<String>,
     /// The verdict.
@@ -34,7 +41,7 @@ pub struct Judged {
 }
 
 /// What shows a verdict, or why nothing does.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Certified {
     /// Of linearizability.
     Linearizability(Result<Certificate, NoCertificate>),
@@ -42,13 +49,28 @@ pub enum Certified {
     Isolation(Level, Result<Proof, String>),
 }
 
-impl Judged {
-    /// The verdict `unknown` on so many ops.
-    pub(super) fn unknown(ops: usize, reason: &str) -> Self {
+impl Outcome {
+    /// A verdict on so many ops, with its reason.
+    #[must_use]
+    pub fn new(ops: usize, verdict: ClaimVerdict, reason: String) -> Self {
         Self {
-            reason: reason.to_owned(),
-            ..Self::empty(ops, ClaimVerdict::Unknown)
+            reason,
+            ..Self::empty(ops, verdict)
         }
+    }
+
+    /// The same with its warnings appended to its reason, because the claim of a run has no other place for them.
+    #[must_use]
+    pub fn with_inline_warnings(mut self) -> Self {
+        for warning in self.warnings.drain(..) {
+            self.reason += &format!("; {warning}");
+        }
+        self
+    }
+
+    /// The verdict `unknown` on so many ops.
+    pub(crate) fn unknown(ops: usize, reason: &str) -> Self {
+        Self::new(ops, ClaimVerdict::Unknown, reason.to_owned())
     }
 
     /// A verdict on so many ops, with nothing to say of it yet.
@@ -56,6 +78,9 @@ impl Judged {
     pub fn empty(ops: usize, verdict: ClaimVerdict) -> Self {
         Self {
             ops,
+            model: None,
+            anomaly: None,
+            shape: None,
             read_mode: None,
             verdict,
             reason: String::new(),
@@ -85,7 +110,7 @@ pub struct Left {
 }
 
 impl Left {
-    pub(super) fn of(reason: &UnknownReason) -> Option<Self> {
+    pub(crate) fn of(reason: &UnknownReason) -> Option<Self> {
         let UnknownReason::LimitExceeded(undecided) = reason else {
             return None;
         };
@@ -97,32 +122,5 @@ impl Left {
             ops: furthest.map(|(_, reached)| reached.ops),
             of_ops: furthest.map(|(_, reached)| reached.of),
         })
-    }
-}
-
-/// What was found of calls that a run claims something of.
-#[derive(Clone, Debug)]
-pub struct JudgedCalls {
-    /// The verdict.
-    pub verdict: ClaimVerdict,
-    /// Why, in a sentence.
-    pub reason: String,
-    /// The anomalies that occurred although the isolation level held.
-    pub allowed: Vec<String>,
-    /// What kind of violation it is, where that has a name.
-    pub kind: Option<&'static str>,
-    /// The calls that show it, by their places in those that were judged.
-    pub counterexample: Option<Counterexample>,
-}
-
-impl From<Judged> for JudgedCalls {
-    fn from(result: Judged) -> Self {
-        Self {
-            verdict: result.verdict,
-            reason: [vec![result.reason], result.warnings].concat().join("; "),
-            allowed: result.allowed,
-            kind: result.explanation.as_ref().and_then(Explanation::class),
-            counterexample: result.counterexample,
-        }
     }
 }

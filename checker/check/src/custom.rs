@@ -9,7 +9,7 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
 
-use crate::ops::Effect;
+use crate::Effect;
 
 /// Decides whether the history of a workload is correct.
 pub trait Checker: Sync {
@@ -39,7 +39,7 @@ pub trait Checker: Sync {
         false
     }
 
-    /// Whether a call reads or writes, if that is known only at run time. It overrides [`Ops::effect`](crate::Ops::effect).
+    /// Whether a call reads or writes, if that is known only at run time. It overrides the effect that its workload declares.
     fn effect(&self, _call: &Call) -> Option<Effect> {
         None
     }
