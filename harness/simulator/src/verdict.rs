@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
+use splitbrain_check::Outcome;
+use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
@@ -11,24 +13,14 @@ use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
 use super::client_config::ClientConfig;
 use super::recording::{Invocation, Recording};
-use crate::check::claim_checker::{Context, Finding};
+use crate::check::RunHistory;
+use crate::check::claim_checker::Context;
 use crate::check::claims::groups;
-use crate::check::{JudgeOptions, RunHistory};
+use crate::check::run_options;
 use crate::units::Span;
 
 /// Simulated histories are short, so a check that takes this long is stuck.
 const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
-
-/// The checker's verdict on a simulated run.
-#[derive(Clone, Debug)]
-pub(super) enum Verdict {
-    /// Every claim held.
-    Valid,
-    /// A claim was violated.
-    Invalid(Box<Counterexample>),
-    /// The check was inconclusive.
-    Unknown(String),
-}
 
 /// The history of a run, with its verdict.
 pub(super) struct CheckedHistory {
@@ -37,7 +29,7 @@ pub(super) struct CheckedHistory {
     /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,
-    pub(super) verdict: Verdict,
+    pub(super) verdict: Verdict<Counterexample, String>,
 }
 
 /// The name of the history in error messages.
@@ -93,7 +85,11 @@ pub(super) fn check(
 }
 
 /// Checks the read modes in the same groups as a real run.
-fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Option<&str>) -> Verdict {
+fn first_violation(
+    run: &RunHistory<'_>,
+    client_config: &ClientConfig,
+    claim: Option<&str>,
+) -> Verdict<Counterexample, String> {
     let checker = run.checker(Context {
         modes: &[],
         versions: Some(client_config.versions),
@@ -119,7 +115,7 @@ fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Op
             .map(|mode| modes[*mode].name.clone())
             .collect::<Vec<_>>()
             .join(JOINT);
-        match checker.check(claim, &group, &JudgeOptions::of_run(Span(CHECK_TIME_LIMIT))) {
+        match checker.check(claim, &group, &run_options(Span(CHECK_TIME_LIMIT))) {
             Ok(finding) => match finding.verdict {
                 ClaimVerdict::Valid => {}
                 ClaimVerdict::Invalid => {
@@ -133,7 +129,7 @@ fn first_violation(run: &RunHistory<'_>, client_config: &ClientConfig, claim: Op
     unknown.map_or(Verdict::Valid, Verdict::Unknown)
 }
 
-fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterexample {
+fn counterexample(finding: Outcome, read_mode: String, claim: &str) -> Counterexample {
     let model = claim.to_owned();
     match finding.counterexample {
         Some(found) => Counterexample {
@@ -157,7 +153,7 @@ fn counterexample(finding: Finding, read_mode: String, claim: &str) -> Counterex
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome};
+    use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome as OpOutcome};
     use splitbrain_checker::ongoing::Ongoing;
 
     use super::super::{Campaign, named};
@@ -187,9 +183,9 @@ mod tests {
                 error: op.error,
             };
             let kind = match op.outcome {
-                Outcome::Ok => EventKind::Ok(answer),
-                Outcome::Fail => EventKind::Fail(answer),
-                Outcome::Info => EventKind::Info(answer),
+                OpOutcome::Ok => EventKind::Ok(answer),
+                OpOutcome::Fail => EventKind::Fail(answer),
+                OpOutcome::Info => EventKind::Info(answer),
             };
             events.extend(
                 op.completed_ns

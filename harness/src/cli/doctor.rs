@@ -333,11 +333,11 @@ mod tests {
 
     use super::*;
 
-    fn possible(probe: &Probe) -> Vec<(&'static str, bool)> {
+    fn possible(probe: &Probe) -> Vec<(String, bool)> {
         let found = checks(probe, &Registry::default());
         found
             .iter()
-            .map(|check| (check.name.as_str(), check.possible))
+            .map(|check| (check.name.clone(), check.possible))
             .collect()
     }
 
@@ -383,7 +383,7 @@ mod tests {
             ("action", true),
             ("upgrade", true),
         ];
-        assert_eq!(possible(&probe), expected);
+        assert_eq!(possible(&probe), expected.map(|(name, is)| (name.to_owned(), is)));
         let findings = Findings {
             virtual_clocks: clock_check(),
             privilege: "user",

@@ -6,6 +6,7 @@ mod check;
 mod check_assessment;
 mod check_claim;
 mod check_modes;
+mod check_notes;
 mod check_report;
 mod complete;
 mod compose;
@@ -343,10 +344,7 @@ fn dispatch(command: Command, registry: &Registry) -> Result<ExitCode> {
         Command::Hunt(args) => hunt::hunt(&args.options(), registry).map(ExitCode::from),
         Command::Compare(args) => compare::run_comparison(&args, registry).map(ExitCode::from),
         Command::Campaign(command) => campaign::campaign(&command, registry).map(ExitCode::from),
-        Command::Check(mut args) => {
-            args.by.find_model(registry)?;
-            check::check(&args, registry).map(ExitCode::from)
-        }
+        Command::Check(args) => check::check(&args, registry).map(ExitCode::from),
         Command::Export(args) => export::export(&args).map(ExitCode::from),
         Command::Repro(options) => repro::repro(&options, registry).map(ExitCode::from),
         Command::Shrink(options) => shrink::shrink(&options, registry).map(ExitCode::from),

@@ -288,9 +288,11 @@ fn worker_threads(test: &Test) -> usize {
     let is_light = |rate: f64| rate * f64::from(splitbrain_clock::speed()) <= LIGHT_RATE_MAX;
     // A workload program, a membership change and the command of an action can block a thread.
     let may_block = !test.has_built_in_workload()
-        || test.schedule.spares() > 0
-        || test.schedule.kinds().contains(&FaultKind::Action);
-    match test.rate.is_some_and(is_light) && test.flood_rate.map(f64::from).is_none_or(is_light) && !may_block
+        || test.faults.schedule.spares() > 0
+        || test.faults.schedule.kinds().contains(&FaultKind::Action);
+    match test.load.rate.is_some_and(is_light)
+        && test.options.flood_rate.map(f64::from).is_none_or(is_light)
+        && !may_block
     {
         true => 1,
         false => 2,
