@@ -6,7 +6,7 @@
 //!
 //! | module | responsibility |
 //! |---|---|
-//! | [`exit`], [`failure`], [`host`], [`names`], [`output`], [`utc`] | errors, terminal output and other support |
+//! | [`exit`], [`failure`], [`host`], `masking`, [`names`], [`output`], [`utc`] | errors, terminal output and other support |
 //! | [`fetch`] | downloads released versions of systems, and unpacks images |
 //! | [`config`] | resolves options, names and files |
 //! | [`store`] | the directory of a run |
@@ -38,6 +38,7 @@ pub mod history;
 pub mod host;
 pub mod load;
 pub mod logs;
+mod masking;
 pub mod names;
 pub mod output;
 mod recording;

@@ -8,7 +8,7 @@ use splitbrain_systems::{Asked, OfferedMode, System};
 use super::options::NODES_MAX;
 use super::protocols::SimulatedSystem;
 use crate::catalog;
-use crate::test_file::JudgedMode;
+use crate::plan::JudgedMode;
 use crate::workload::{Mix, Random, WORKLOADS, Weights, Workload};
 use splitbrain_systems::TestedSystem;
 

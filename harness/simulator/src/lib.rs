@@ -27,7 +27,7 @@ pub use report::anomaly;
 pub use seeds::{Campaign, FailingSeed, Finding, SeedFailure, Watcher, hunt};
 
 use splitbrain_runner::config::registry::Registry;
-use splitbrain_runner::config::{catalog, claims, rerun, test_file};
+use splitbrain_runner::config::{catalog, claims, plan, rerun};
 use splitbrain_runner::exit::{self, Exit};
 use splitbrain_runner::failure::{self, Failure, Result};
 use splitbrain_runner::{check, config, history, load, names, output, store};

@@ -17,11 +17,11 @@ use crate::assess::run_times;
 use crate::check::RunHistory;
 use crate::check::claims::{Checked, check_claims, check_registers};
 use crate::check::long::Long;
+use crate::config::plan::Plan;
 use crate::config::unpromised_by;
 use crate::failure::Result;
 use crate::report::responders;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use crate::workload::Model;
 use crate::{names, output};
 use splitbrain_runner::config::registry::Registry;
@@ -32,7 +32,7 @@ pub(super) const OWN_CLAIMS: &str = "own-claims";
 /// A run whose own claims are checked.
 pub(super) struct Run<'a> {
     directory: &'a Path,
-    test: Test,
+    test: Plan,
     times: RunTimes,
 }
 
@@ -50,7 +50,7 @@ impl<'a> Run<'a> {
         if claim.guarantee.is_some() || args.witness.is_wanted() || !is_ours() {
             return Ok(None);
         }
-        let test = Test::read(&path, registry)?;
+        let test = Plan::read(&path, registry)?;
         // For registers, these options only restate what the history says.
         let is_overridden = (claim.model.is_some() || claim.initial.is_some()) && test.ops().is_some();
         if is_overridden || test.read_modes.is_empty() {
@@ -234,15 +234,14 @@ mod tests {
     use crate::assess::stored;
     use crate::cli::check_modes::check_modes;
     use crate::cli::{Cli, Command};
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
     /// A run with a write that `log` then reads, and that `leader-local` misses at a former leader.
     fn stale_run(options: &str) -> TempDir {
         let directory = tempfile::tempdir().unwrap();
         let command = format!("splitbrain run --read-mode log,leader-local {options}");
         let test =
-            crate::config::configure(TestOptions::from_command(&command).unwrap(), &Registry::default())
-                .unwrap();
+            crate::config::configure(Options::from_command(&command).unwrap(), &Registry::default()).unwrap();
         fs::write(directory.path().join("test.json"), test.to_json()).unwrap();
         let mut lines = vec![
             json!({"splitbrain": "history", "version": 1, "model": "register", "nodes": ["n1", "n2"], "read_modes": ["log", "leader-local"]}),

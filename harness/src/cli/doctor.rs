@@ -10,7 +10,7 @@ use splitbrain_systems::System;
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::output;
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::TestedSystem;
@@ -72,13 +72,13 @@ struct Findings {
 /// [`Failure::Host`] if the checks cannot be run.
 pub(super) fn doctor(args: DoctorArgs, registry: &Registry) -> Result<ExitCode> {
     if args.system.is_some() {
-        let options = TestOptions {
+        let options = Options {
             system: args.system,
             workload: args.workload,
             nodes: args.nodes,
             option: args.option,
             allow_external: args.allow_external,
-            ..TestOptions::default()
+            ..Options::default()
         };
 
         return match args.controls {

@@ -8,13 +8,13 @@ use regex_lite::Regex;
 use splitbrain_reports::event_log::Entry;
 use splitbrain_runner::logs::{self, source};
 
+use crate::config::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::cause;
 use crate::report::redraw::read_results;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use crate::units::Span;
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::history::read_nemesis;

@@ -49,7 +49,7 @@ use crate::failure::{Failure, Result};
 use crate::hunt::{self, HuntOptions};
 use crate::known_bugs::{self, KnownBugsOptions};
 use crate::mutants::{self, MutantsOptions};
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::repro::{self, ReproOptions};
 use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
@@ -264,7 +264,7 @@ struct RunArgs {
     #[arg(value_name = "SYSTEM")]
     named: Option<String>,
     #[command(flatten)]
-    options: TestOptions,
+    options: Options,
     /// Read options from a TOML file; flags and environment variables take precedence
     #[arg(
         long,
@@ -403,7 +403,7 @@ fn run_command(args: RunArgs, registry: &Registry) -> Result<ExitCode> {
     }
 
     if let Some(path) = &args.config {
-        options = options.or(TestOptions::from_file(path)?);
+        options = options.or(Options::from_file(path)?);
     }
     let test = config::configure(options, registry)?;
     run::run(&test, args.json, args.junit.as_deref())

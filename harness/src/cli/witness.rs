@@ -189,7 +189,7 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
         "model",
         args.by
             .model()
-            .map(|name| name.parse().map_or(name, BuiltIn::name)),
+            .map(|name| name.parse().map_or(name, |model: BuiltIn| model.name())),
         model.name(),
     )
     .map_err(&refused)?;

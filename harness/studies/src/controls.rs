@@ -9,14 +9,14 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use crate::assess::names::CONTROL_APPLIED;
 use crate::config::control::{self, Control};
+use crate::config::plan::Plan;
 use crate::config::{self, SUITE};
 use crate::executor::{Stored, retention, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::Result;
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::output::{self, paragraph};
 use crate::run::diagnosis;
-use crate::test_file::Test;
 use crate::workload::{Model, Weights};
 use splitbrain_runner::config::registry::Registry;
 
@@ -55,7 +55,7 @@ struct Finding {
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn run_controls(options: &TestOptions, json: bool, registry: &Registry) -> Result<Exit> {
+pub fn run_controls(options: &Options, json: bool, registry: &Registry) -> Result<Exit> {
     let system = registry.system(options.system.as_deref().unwrap_or_default())?;
     if config::external::spec(&system).is_some() {
         let reason = "it replaces the data of every node, and keeps them all down";
@@ -99,7 +99,7 @@ pub fn run_controls(options: &TestOptions, json: bool, registry: &Registry) -> R
     Ok(exit)
 }
 
-fn workload(test: &Test) -> &str {
+fn workload(test: &Plan) -> &str {
     if test.is_driverless() {
         SUITE
     } else {
@@ -110,14 +110,14 @@ fn workload(test: &Test) -> &str {
 /// Runs the test with a control, or for as long on a healthy cluster.
 fn execute(
     control: Option<Control>,
-    test: &Test,
-    options: &TestOptions,
+    test: &Plan,
+    options: &Options,
     store: &Path,
     registry: &Registry,
 ) -> Result<Stored> {
     let model = test.ops().filter(|_| !test.is_driverless()).map(|ops| ops.model);
     let is_queue = |model: &Model| matches!(model.built_in(), Some(BuiltIn::Queue | BuiltIn::FifoQueue));
-    let options = TestOptions {
+    let options = Options {
         mix: model.filter(is_queue).map(|_| GROWING_QUEUE),
         workload: (!test.is_driverless()).then(|| test.load.workload.clone()),
         time_limit: control.is_none().then_some(control::TIME_LIMIT),
@@ -126,7 +126,7 @@ fn execute(
         ..options.clone()
     };
     let resolved = config::configure(options, registry)?;
-    let mut command = test_command(&TestOptions {
+    let mut command = test_command(&Options {
         read_mode: Vec::new(),
         ..resolved.options.clone()
     })?;
@@ -136,8 +136,8 @@ fn execute(
 
 fn apply(
     control: Control,
-    test: &Test,
-    options: &TestOptions,
+    test: &Plan,
+    options: &Options,
     store: &Path,
     baseline: &Stored,
     registry: &Registry,
@@ -191,7 +191,7 @@ fn apply(
 }
 
 /// Why a correct checker cannot notice a rollback in this workload, if that is so.
-fn ignores_rollback(test: &Test) -> Option<&'static str> {
+fn ignores_rollback(test: &Plan) -> Option<&'static str> {
     match test.ops().filter(|_| !test.is_driverless())?.model.built_in()? {
         BuiltIn::Echo => Some("the workload stores nothing"),
         BuiltIn::UniqueIds => Some("IDs can be unique without any stored data"),

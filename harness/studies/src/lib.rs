@@ -42,7 +42,7 @@ pub use executor::child::{Stored, command_of};
 pub use executor::run_once;
 pub use splitbrain_simulator as simulate;
 
-use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, test_file, time_scale};
+use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, time_scale};
 use splitbrain_runner::store::system_files;
 use splitbrain_runner::{
     assess, check, config, exit, failure, fetch, load, names, output, report, run, store, utc,

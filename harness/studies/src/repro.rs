@@ -16,7 +16,8 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use crate::assess::stored;
 use crate::config;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::executor::retention::results_in;
 use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
@@ -28,7 +29,6 @@ use crate::run;
 use crate::schedule_file;
 use crate::shrink::{has_same_error, is_reproduced};
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_runner::config::registry::Registry;
 
@@ -230,7 +230,7 @@ fn text(found: &Found) -> String {
 }
 
 /// The plan of a run, and the options with which `repro RUN --store STORE` repeats it. Its system file and its schedule are written to that store.
-pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> Result<(Test, TestOptions)> {
+pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> Result<(Plan, Options)> {
     let options = ReproOptions {
         run: run.path().to_owned(),
         times: 1,
@@ -243,7 +243,7 @@ pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> R
 }
 
 /// The plan of a stored run with a copy of its system file, and the options that repeat it.
-fn again(mut test: Test, directory: &RunDirectory, options: &ReproOptions) -> Result<(Test, TestOptions)> {
+fn again(mut test: Plan, directory: &RunDirectory, options: &ReproOptions) -> Result<(Plan, Options)> {
     let store = options
         .store
         .clone()
@@ -282,7 +282,7 @@ fn again(mut test: Test, directory: &RunDirectory, options: &ReproOptions) -> Re
 }
 
 /// Reports that a repetition uses the current second system file, because a run stores only its path.
-pub(crate) fn note_upgrade_file(options: &TestOptions) {
+pub(crate) fn note_upgrade_file(options: &Options) {
     if let Some(target) = &options.upgrade_to
         && crate::catalog::names_a_file(target)
         && Path::new(target).is_file()
@@ -306,7 +306,7 @@ fn relative_fallback(path: &Path, exists: impl Fn(&Path) -> bool) -> Option<&Pat
 }
 
 /// Whether the seed of a test would draw other faults now than it did then.
-fn draws_others(test: &Test) -> bool {
+fn draws_others(test: &Plan) -> bool {
     let faults = |schedule: Schedule| schedule.without_waits().events;
     !config::drawn(test).is_ok_and(|drawn| faults(drawn) == faults(test.faults.schedule.clone()))
 }
@@ -329,10 +329,10 @@ mod tests {
     use splitbrain_nemesis::schedule::Schedule;
 
     use super::*;
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
     /// The faults of a kept run as they are asked for again: by their file, or drawn by its seed.
-    fn faults_again(test: &Test) -> (Option<Schedule>, bool) {
+    fn faults_again(test: &Plan) -> (Option<Schedule>, bool) {
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("test.json"), test.to_json()).unwrap();
         let options = ReproOptions {
@@ -344,7 +344,7 @@ mod tests {
             json: false,
         };
         let (test, again) = again(
-            Test::read(&folder.path().join("test.json"), &Registry::default()).unwrap(),
+            Plan::read(&folder.path().join("test.json"), &Registry::default()).unwrap(),
             &RunDirectory::open(folder.path()).unwrap(),
             &options,
         )
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn a_run_that_another_version_has_kept_meets_its_own_faults_again() {
         let line = "splitbrain run --nemesis partition,kill --timing targeted --seed 5";
-        let test = config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let test = config::configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(faults_again(&test), (None, true));
         // An older one did not say that they wait for the load. They are the same faults.
         let test = crate::samples::edited(&test, |json| json["schedule"]["waits_for_load"] = false.into());

@@ -106,14 +106,14 @@ pub(crate) fn as_released(results: &RunResults) -> RunResults {
 
 /// The plan that a stored run has after its `test.json` was edited.
 pub(crate) fn edited(
-    test: &crate::test_file::Test,
+    test: &crate::config::plan::Plan,
     edit: impl FnOnce(&mut serde_json::Value),
-) -> crate::test_file::Test {
+) -> crate::config::plan::Plan {
     let (mut json, file) = (
         serde_json::to_value(&**test).unwrap(),
         tempfile::NamedTempFile::new().unwrap(),
     );
     edit(&mut json);
     std::fs::write(&file, json.to_string()).unwrap();
-    crate::test_file::Test::read(file.path(), test.registry()).unwrap()
+    crate::config::plan::Plan::read(file.path(), test.registry()).unwrap()
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
 use splitbrain_runner::config::configure;
-use splitbrain_runner::config::options::TestOptions;
+use splitbrain_runner::config::options::Options;
 
 use crate::compatibility::unpack_archive;
 use crate::support::{Workspace, repository};
@@ -23,7 +23,7 @@ const OMITTED: [&str; 6] = [
 ];
 
 fn resolve(line: &str) -> Result<Map<String, Value>, String> {
-    let options = TestOptions::from_command(&format!("splitbrain run --seed 1 --system {line}")).unwrap();
+    let options = Options::from_command(&format!("splitbrain run --seed 1 --system {line}")).unwrap();
     let test = configure(options, &Registry::default()).map_err(|error| error.to_string())?;
     let mut fields: Map<String, Value> = serde_json::from_str(&test.to_json()).unwrap();
     fields.retain(|name, _| !OMITTED.contains(&name.as_str()));

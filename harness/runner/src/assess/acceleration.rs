@@ -13,7 +13,7 @@ use splitbrain_reports::results::{Claim, Condition};
 use super::decision::withhold_claims;
 use super::outcome::condition;
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::recording::{Demand, Repetition};
 use crate::store::RunDirectory;
 
@@ -164,11 +164,11 @@ impl Acceleration {
 
 /// Whether a slow machine may make a correct system violate this claim.
 #[must_use]
-pub fn depends_on_time(test: &Test, claim: &Claim) -> bool {
-    let mut modes = test.system().into_iter().flat_map(|system| system.read_modes());
+pub fn depends_on_time(plan: &Plan, claim: &Claim) -> bool {
+    let mut modes = plan.system().into_iter().flat_map(|system| system.read_modes());
     [RECOVERY.of, AVAILABILITY.of].contains(&claim.read_mode.as_str())
         || claim.claim == SATISFIED
-        || test.ops().is_some_and(|ops| ops.model.depends_on_time())
+        || plan.ops().is_some_and(|ops| ops.model.depends_on_time())
         // Modes that must agree are also checked together, under a name that lists them.
         || modes.any(|mode| mode.trusts_clocks && claim.read_mode.contains(&mode.name))
 }

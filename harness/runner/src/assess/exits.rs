@@ -5,7 +5,7 @@ use splitbrain_nemesis::process::{
     ExitClass, RecordedExit, UnexpectedExit, describe_exit_status, is_program_error, reason_for_exit,
 };
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 
 /// A shorter part of a message would match unrelated lines.
 const PATTERN_CHARS_MIN: usize = 8;
@@ -36,8 +36,8 @@ pub(crate) fn notes(exits: &[RecordedExit]) -> impl Iterator<Item = String> {
 }
 
 /// The line of the user's system file that would declare the crashes.
-pub(crate) fn declaration_hint(test: &Test, crashes: &[UnexpectedExit]) -> Option<String> {
-    let file = Some(test.spec()).filter(|file| file.path().is_some() && test.maelstrom().is_none())?;
+pub(crate) fn declaration_hint(plan: &Plan, crashes: &[UnexpectedExit]) -> Option<String> {
+    let file = Some(plan.spec()).filter(|file| file.path().is_some() && plan.maelstrom().is_none())?;
     let mut patterns = file.expected_exits.clone();
     let crashes = Vec::from_iter(crashes.iter().filter(|death| !is_program_error(death.status)));
     if crashes.iter().any(|death| pattern(death).is_none()) {

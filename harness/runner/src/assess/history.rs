@@ -16,7 +16,7 @@ use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
 use crate::check::run_options;
 use crate::check::{RunHistory, memory, run_history, sessions};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::history::{Tally, seconds_between};
 use crate::recording::{Facts, ModelCheck};
@@ -49,32 +49,32 @@ pub(super) struct Examined {
 
 /// Examines the history. Problems with its file are added to `errors`.
 pub(super) fn examine(
-    test: &Test,
+    plan: &Plan,
     directory: &RunDirectory,
     facts: &Facts,
     errors: &mut Vec<String>,
 ) -> Result<Examined> {
     let mut examined = Examined {
         run: RunHistory::of_registers(History {
-            nodes: test.all_nodes(),
-            read_modes: test.read_mode_names(),
+            nodes: plan.all_nodes(),
+            read_modes: plan.read_mode_names(),
             ..History::default()
         }),
-        checked: Checked::empty(test),
-        events: count_events(test, directory),
-        versions: test.versions()?,
+        checked: Checked::empty(plan),
+        events: count_events(plan, directory),
+        versions: plan.versions()?,
         ..Examined::default()
     };
     (examined.served.unsent, examined.served.has_standbys) = (facts.load.unsent as usize, facts.has_standbys);
     if examined.events > 0 {
-        errors.extend(examined.check(test, directory, facts).err());
+        errors.extend(examined.check(plan, directory, facts).err());
     }
-    examined.complete(test, facts);
+    examined.complete(plan, facts);
     Ok(examined)
 }
 
 /// The number of complete events in the history of a run. It is 0 if the file cannot be read.
-pub(super) fn count_events(test: &Test, directory: &RunDirectory) -> u64 {
+pub(super) fn count_events(plan: &Plan, directory: &RunDirectory) -> u64 {
     let Ok((mut input, _)) = run_history::open(&directory.history()) else {
         return 0;
     };
@@ -85,13 +85,13 @@ pub(super) fn count_events(test: &Test, directory: &RunDirectory) -> u64 {
         input.consume(length);
     }
     // Only a history of registers has a header.
-    lines.saturating_sub(test.workload().is_ok_and(|it| it.ops.is_none()).into())
+    lines.saturating_sub(plan.workload().is_ok_and(|it| it.ops.is_none()).into())
 }
 
 /// Checks the history with the model program of `test`. It is `None` if the history is empty or unreadable, which [`examine`] reports.
-pub(crate) fn check_with_program(test: &Test, directory: &RunDirectory, facts: &Facts) -> Option<ModelCheck> {
-    let run = RunHistory::read(test, &directory.history()).ok()?;
-    let checked = (!run.history.ops.is_empty()).then(|| check_claims(test, &run, &limits(test, facts)))?;
+pub(crate) fn check_with_program(plan: &Plan, directory: &RunDirectory, facts: &Facts) -> Option<ModelCheck> {
+    let run = RunHistory::read(plan, &directory.history()).ok()?;
+    let checked = (!run.history.ops.is_empty()).then(|| check_claims(plan, &run, &limits(plan, facts)))?;
     Some(
         checked
             .map(|it| (it.claims, it.counterexample))
@@ -99,8 +99,8 @@ pub(crate) fn check_with_program(test: &Test, directory: &RunDirectory, facts: &
     )
 }
 
-fn limits(test: &Test, facts: &Facts) -> CheckOptions {
-    run_options(test.check_time_limit).for_run(times(facts))
+fn limits(plan: &Plan, facts: &Facts) -> CheckOptions {
+    run_options(plan.check_time_limit).for_run(times(facts))
 }
 
 fn times(facts: &Facts) -> RunTimes {
@@ -125,7 +125,7 @@ fn unchecked(error: impl std::fmt::Display) -> String {
 impl Examined {
     fn check(
         &mut self,
-        test: &Test,
+        plan: &Plan,
         directory: &RunDirectory,
         facts: &Facts,
     ) -> std::result::Result<(), String> {
@@ -134,11 +134,11 @@ impl Examined {
             Vec::from_iter(facts.faults.values().cloned()),
         );
         let load_end_ns = facts.load_end_ns.unwrap_or(u64::MAX);
-        if let Some(long) = Long::for_run(test, &file, self.events.div_ceil(2)) {
+        if let Some(long) = Long::for_run(plan, &file, self.events.div_ceil(2)) {
             let started = Instant::now();
-            let outcome = long.check(&limits(test, facts), &mut |part| {
+            let outcome = long.check(&limits(plan, facts), &mut |part| {
                 self.count(part, load_end_ns, &faults);
-                self.count_lost_writes(test, part);
+                self.count_lost_writes(plan, part);
             });
             let outcome = outcome.map_err(unchecked)?;
             self.shortage = match outcome.is_out_of_memory() {
@@ -148,7 +148,7 @@ impl Examined {
             (self.run, self.checked, self.check_time) = (outcome.run, outcome.checked, started.elapsed());
             return Ok(());
         }
-        let run = match RunHistory::read(test, &file) {
+        let run = match RunHistory::read(plan, &file) {
             Ok(run) => run,
             Err(error) => {
                 let shortage = too_long(&error, directory);
@@ -168,7 +168,7 @@ impl Examined {
                     outcomes: Vec::new(),
                 })
                 .map_err(unchecked)?,
-            None => check_claims(test, &self.run, &limits(test, facts)).map_err(unchecked)?,
+            None => check_claims(plan, &self.run, &limits(plan, facts)).map_err(unchecked)?,
         };
         self.check_time = started.elapsed();
         Ok(())
@@ -187,10 +187,10 @@ impl Examined {
             .fold(self.last_invocation_ns, u64::max);
     }
 
-    fn count_lost_writes(&mut self, test: &Test, part: &History) {
-        if test.ops().is_none() {
+    fn count_lost_writes(&mut self, plan: &Plan, part: &History) {
+        if plan.ops().is_none() {
             let (more, all) = (
-                self.find_lost_writes(test, part),
+                self.find_lost_writes(plan, part),
                 self.lost.get_or_insert_default(),
             );
             all.lost += more.lost;
@@ -198,7 +198,7 @@ impl Examined {
         }
     }
 
-    fn complete(&mut self, test: &Test, facts: &Facts) {
+    fn complete(&mut self, plan: &Plan, facts: &Facts) {
         if let Some(start_ns) = facts.load_start_ns {
             let end_ns = facts.load_end_ns.unwrap_or(self.last_invocation_ns.max(start_ns));
             (self.load_end_ns, self.load_seconds) = (Some(end_ns), seconds_between(start_ns, end_ns));
@@ -211,7 +211,7 @@ impl Examined {
         for (claim, latency) in claims.iter_mut().zip(&facts.load.read_latencies) {
             claim.read_latency_ms = latency.clone();
         }
-        sessions::qualify(claims, test);
+        sessions::qualify(claims, plan);
         if self.shortage.is_none() {
             return;
         }
@@ -230,22 +230,22 @@ impl Examined {
     }
 
     /// Whether the run had clients, and their whole history was read.
-    pub(super) fn covers_clients(&self, test: &Test) -> bool {
-        !test.is_driverless() && self.shortage.is_none()
+    pub(super) fn covers_clients(&self, plan: &Plan) -> bool {
+        !plan.is_driverless() && self.shortage.is_none()
     }
 
     /// The acknowledged writes of registers that were lost.
-    pub(super) fn lost_writes(&self, test: &Test) -> Lost {
+    pub(super) fn lost_writes(&self, plan: &Plan) -> Lost {
         self.lost
             .clone()
-            .unwrap_or_else(|| self.find_lost_writes(test, &self.run.history))
+            .unwrap_or_else(|| self.find_lost_writes(plan, &self.run.history))
     }
 
-    fn find_lost_writes(&self, test: &Test, history: &History) -> Lost {
+    fn find_lost_writes(&self, plan: &Plan, history: &History) -> Lost {
         let Ordered {
             history, versions, ..
-        } = Ordered::new(history, self.versions, test.has_exact_versions());
-        let is_witness = |op: &Op| claims_the_newest(&test.read_modes, op);
+        } = Ordered::new(history, self.versions, plan.has_exact_versions());
+        let is_witness = |op: &Op| claims_the_newest(&plan.read_modes, op);
         lost(&history, versions.unwrap_or(VersionScope::None), is_witness)
     }
 }

@@ -11,7 +11,7 @@ use super::rules::{corruption_read, served};
 use super::{Recording, actions, exits};
 use crate::cluster::container::MISSING_IDS;
 use crate::cluster::host_load::CPU_WAIT_MAX;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::history::seconds_between;
 use crate::recording::Symptoms;
 use crate::report::messages::Summary;
@@ -20,17 +20,17 @@ use crate::workload::ops::OWN_RULE;
 
 /// Sets the hints, the statistics, and the notes, which include both.
 pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {
-    let (test, facts) = (&run.test, &run.facts);
+    let (plan, facts) = (&run.plan, &run.facts);
     results.hints = hints(run)
         .into_iter()
-        .chain(faketime_hint(test, results))
+        .chain(faketime_hint(plan, results))
         .collect();
     results.statistics = statistics(run);
     let mut all = results.statistics.clone();
     all.extend(notes(run, &results.hints));
     all.extend(exits::notes(&facts.teardown.exits));
     all.extend(acceleration.map(|it| it.note(results.load_seconds)));
-    all.extend(describe_faults(results, &test.faults.schedule).map(|it| format!("events: {it}")));
+    all.extend(describe_faults(results, &plan.faults.schedule).map(|it| format!("events: {it}")));
     if results.verdict == RunVerdict::Unknown && !results.interrupted {
         all.extend(facts.symptoms.iter().filter_map(Symptoms::exit));
         if results
@@ -54,15 +54,15 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
 }
 
 /// A likely cause if a node with libfaketime failed before any fault. The library breaks `time.sleep` of Python 3.11, for example.
-fn faketime_hint(test: &Test, results: &RunResults) -> Option<String> {
-    let is_preloaded = test.system().ok()?.properties().clocks == Clocks::Preload
-        && test
+fn faketime_hint(plan: &Plan, results: &RunResults) -> Option<String> {
+    let is_preloaded = plan.system().ok()?.properties().clocks == Clocks::Preload
+        && plan
             .faults
             .schedule
             .kinds()
             .into_iter()
             .any(FaultKind::strikes_clocks)
-        && !test.skews_virtual_clocks();
+        && !plan.skews_virtual_clocks();
     let hint = "hint: a node failed before the first fault, and libfaketime breaks some programs; remove `libfaketime` \
                 from the system file, or omit the clock faults";
     (is_preloaded && has_failed_before_faults(results)).then(|| hint.to_owned())
@@ -79,7 +79,7 @@ fn has_failed_before_faults(results: &RunResults) -> bool {
 
 /// The notes that help to diagnose a node that failed.
 fn hints(run: &Recording) -> Vec<String> {
-    let (test, facts) = (&run.test, &run.facts);
+    let (plan, facts) = (&run.plan, &run.facts);
     let has_failed = !facts.crashes.is_empty() || facts.load_start_ns.is_none();
     let mut hints = facts.setting.containers.description.clone();
     hints.extend((has_failed && facts.setting.containers.lacks_ids).then(|| MISSING_IDS.to_owned()));
@@ -88,17 +88,17 @@ fn hints(run: &Recording) -> Vec<String> {
         hints.push("hint: Splitbrain uses UDP ports 7701-7709 on each node; if the server needs one of them, give it another port".to_owned());
     }
     // A write at a follower takes two round trips.
-    let is_slow = 4 * test.delay() >= test.load.op_timeout.0;
-    let latency = test
+    let is_slow = 4 * plan.delay() >= plan.load.op_timeout.0;
+    let latency = plan
         .options
         .latency
         .filter(|_| is_slow || facts.load_start_ns.is_none());
-    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", test.load.op_timeout)));
+    hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", plan.load.op_timeout)));
     hints.extend_from_slice(&facts.teardown.hints);
     // A node that never started needs a correction, unless its file expects it to retry.
-    let retries = test.spec().processes.iter().any(|it| it.restart);
+    let retries = plan.spec().processes.iter().any(|it| it.restart);
     if facts.load_start_ns.is_some() || retries {
-        hints.extend(exits::declaration_hint(test, &facts.crashes));
+        hints.extend(exits::declaration_hint(plan, &facts.crashes));
     }
     hints
 }
@@ -121,9 +121,9 @@ fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option
 
 /// The notes that only describe the load and its timing.
 fn statistics(run: &Recording) -> Vec<String> {
-    let (test, facts, examined, mut notes) = (&run.test, &run.facts, &run.examined, Vec::new());
+    let (plan, facts, examined, mut notes) = (&run.plan, &run.facts, &run.examined, Vec::new());
     let (nodes_compared, postponed) = (facts.replicas.compared, facts.postponed);
-    if examined.covers_clients(test) {
+    if examined.covers_clients(plan) {
         notes.push(served::describe_quiet_ops(
             examined.counts.ok,
             examined.quiet_ops,
@@ -131,7 +131,7 @@ fn statistics(run: &Recording) -> Vec<String> {
         ));
     }
     if examined.shortage.is_none() && !examined.run.history.origin.is_empty() {
-        notes.push(match test.ops() {
+        notes.push(match plan.ops() {
             None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them",
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",
         }.to_owned());
@@ -147,7 +147,7 @@ fn statistics(run: &Recording) -> Vec<String> {
             postponed.as_millis()
         ));
     }
-    if test.load.rate.is_some() && facts.load_end_ns.is_some() {
+    if plan.load.rate.is_some() && facts.load_end_ns.is_some() {
         let waits = &facts.load.waits;
         notes.push(format!(
             "open loop: latencies are measured from the arrival of a request; requests waited {:.1} ms \
@@ -160,7 +160,7 @@ fn statistics(run: &Recording) -> Vec<String> {
 
 /// The other notes, which every summary prints.
 fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
-    let (test, facts, examined) = (&run.test, &run.facts, &run.examined);
+    let (plan, facts, examined) = (&run.plan, &run.facts, &run.examined);
     let mut notes = Vec::new();
     notes.extend(actions::rejections(&run.faults));
     notes.extend_from_slice(hints);
@@ -174,15 +174,15 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
             stop.what
         )
     }));
-    if test.stops_when_decided && stop.is_some() {
+    if plan.stops_when_decided && stop.is_some() {
         notes.push("that is the default here; --stop-on-violation=false injects all faults".to_owned());
     }
-    let has_rule = test.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
-    let rule = test.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
+    let has_rule = plan.read_modes.iter().any(|mode| mode.claim == OWN_RULE);
+    let rule = plan.ops().and_then(|ops| ops.model.rule()).filter(|_| has_rule);
     notes.extend(rule.map(|rule| {
         format!(
             "{OWN_RULE}, the invariant of the workload `{}`: {rule}",
-            test.load.workload
+            plan.load.workload
         )
     }));
     notes.extend(facts.load.in_doubt.as_ref().map(|(ms, node)| {
@@ -196,7 +196,7 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
     {
         notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
     }
-    if test.counts_syncs()
+    if plan.counts_syncs()
         && facts
             .read_costs
             .iter()
@@ -206,11 +206,11 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
             "the syncs of a read are unknown, because no node ever synced its data directory, or the measurements disagreed".to_owned(),
         );
     }
-    if test.options.read_cost.is_some() && facts.read_costs.is_empty() {
+    if plan.options.read_cost.is_some() && facts.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }
-    if test.load.rate.is_some() && facts.host_too_slow.is_none() {
-        let lower = match test.speed.factor() {
+    if plan.load.rate.is_some() && facts.host_too_slow.is_none() {
+        let lower = match plan.speed.factor() {
             1 => "--rate",
             _ => "--speed or --rate",
         };

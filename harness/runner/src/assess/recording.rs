@@ -11,8 +11,8 @@ use super::acceleration::Acceleration;
 use super::history::{Examined, examine};
 use super::rules::reach;
 use crate::check::leases::Tolerance;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::history::read_nemesis;
@@ -23,7 +23,7 @@ use splitbrain_systems::TestedSystem;
 
 /// All that was recorded of a run, with its history checked.
 pub(crate) struct Recording {
-    pub(super) test: Test,
+    pub(super) plan: Plan,
     pub(super) system: TestedSystem,
     pub(super) scale: TimeScale,
     pub(crate) facts: Facts,
@@ -40,44 +40,44 @@ pub(crate) struct Recording {
 
 impl Recording {
     pub(super) fn open(directory: &RunDirectory, facts: Facts, registry: &Registry) -> Result<Self> {
-        let test = Test::read(&directory.test_json(), registry)?.adapted(&facts.adaptations)?;
-        test.workload()?;
-        Node::display_from(test.first_node());
+        let plan = Plan::read(&directory.test_json(), registry)?.adapted(&facts.adaptations)?;
+        plan.workload()?;
+        Node::display_from(plan.first_node());
         let mut errors = Vec::new();
-        let examined = examine(&test, directory, &facts, &mut errors)?;
-        let mut run = Self::new(test, facts, examined)?;
+        let examined = examine(&plan, directory, &facts, &mut errors)?;
+        let mut run = Self::new(plan, facts, examined)?;
         match read_nemesis(&directory.nemesis()) {
             Ok(nemesis) => run.nemesis = nemesis,
             // The run may have been killed before it created the file.
             Err(_) if !run.facts.is_finished && !directory.nemesis().exists() => {}
             Err(failure) => errors.push(failure.to_string()),
         }
-        if run.test.maelstrom().is_some() {
+        if run.plan.maelstrom().is_some() {
             let (ops, counterexample) = (
                 run.examined.counts.total,
                 run.examined.checked.counterexample.as_ref(),
             );
-            match Journals::of(&run.test, directory).summarize(ops, counterexample) {
+            match Journals::of(&run.plan, directory).summarize(ops, counterexample) {
                 Ok(messages) => run.messages = Some(messages),
                 Err(error) => {
                     errors.push(crate::failure::host("reading the message journals", &error).to_string());
                 }
             }
         }
-        (run.leases, run.errors) = (Tolerance::of_run(&run.test, directory.path()), errors);
+        (run.leases, run.errors) = (Tolerance::of_run(&run.plan, directory.path()), errors);
         Ok(run)
     }
 
-    pub(super) fn new(test: Test, facts: Facts, examined: Examined) -> Result<Self> {
+    pub(super) fn new(plan: Plan, facts: Facts, examined: Examined) -> Result<Self> {
         let mut run = Self {
-            system: test.system()?.clone(),
-            scale: TimeScale::of(&test)?,
+            system: plan.system()?.clone(),
+            scale: TimeScale::of(&plan)?,
             faults: facts.faults.values().cloned().collect(),
             nemesis: Vec::new(),
             messages: None,
             leases: None,
             errors: Vec::new(),
-            test,
+            plan,
             facts,
             examined,
         };
@@ -101,7 +101,7 @@ impl Recording {
 
     pub(super) fn acceleration(&self) -> Option<Acceleration> {
         let (speed, demand) = (
-            self.test.speed.factor(),
+            self.plan.speed.factor(),
             self.facts.load.demand.unwrap_or_default(),
         );
         // The speed cannot have caused an error in building the cluster.
@@ -113,16 +113,16 @@ impl Recording {
     pub(super) fn directories(&self, recorded: &str) -> Vec<PathBuf> {
         let recorded = (!recorded.is_empty()).then(|| recorded.into());
         let system = self
-            .test
+            .plan
             .spec()
             .has_file()
-            .then(|| self.test.spec().folder.clone());
+            .then(|| self.plan.spec().folder.clone());
         recorded.into_iter().chain(system).collect()
     }
 
     /// Where to look for the cause of failed operations.
     pub(super) fn see_logs(&self) -> &'static str {
-        match self.test.is_external() {
+        match self.plan.is_external() {
             true => "see the client errors in splitbrain.log and the servers' own logs",
             false => "see the client errors in splitbrain.log and the logs in the run's nodes/ directory",
         }

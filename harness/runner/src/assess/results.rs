@@ -10,7 +10,7 @@ use crate::recording::{Change, Unserved};
 use crate::report::responders::Scene;
 
 pub(super) fn measurements(run: &Recording) -> RunResults {
-    let (test, facts, examined) = (&run.test, &run.facts, &run.examined);
+    let (plan, facts, examined) = (&run.plan, &run.facts, &run.examined);
     let has_failovers = run.system.properties().has_leader && facts.load_start_ns.is_some();
     let first_ok_ns = facts.tally.and_then(|it| it.first_ok_ns);
     // If an element is missing at the end, or may be, it has no stable latency.
@@ -21,22 +21,22 @@ pub(super) fn measurements(run: &Recording) -> RunResults {
         .is_some_and(|it| it.verdict == ClaimVerdict::Valid);
     RunResults {
         revision: RunResults::REVISION,
-        seed: test.seed,
-        command: test.command.clone(),
-        system: test.system.clone(),
+        seed: plan.seed,
+        command: plan.command.clone(),
+        system: plan.system.clone(),
         system_version: facts.version.clone(),
         build: facts.build.clone(),
-        mutant: test.mutant.clone(),
+        mutant: plan.mutant.clone(),
         era: run.system.properties().era.to_owned(),
-        nodes: test.cluster.nodes.clone(),
-        observers: test.cluster.observers,
-        groups: test.group_records(facts.reach.as_ref().map_or(&[], |reach| &reach.links)),
-        spares: test.faults.schedule.spares(),
+        nodes: plan.cluster.nodes.clone(),
+        observers: plan.cluster.observers,
+        groups: plan.group_records(facts.reach.as_ref().map_or(&[], |reach| &reach.links)),
+        spares: plan.faults.schedule.spares(),
         // After a violation that ended the load, the remaining faults were not to be injected.
         faults_scheduled: facts
             .early_stop
             .as_ref()
-            .map_or(test.faults.schedule.events.len(), |_| run.faults.len()),
+            .map_or(plan.faults.schedule.events.len(), |_| run.faults.len()),
         faults: run.faults.clone(),
         failovers: has_failovers.then_some(facts.failovers.len() as u64),
         failover_ms: Change::median_ms(&facts.failovers, &run.faults),
@@ -68,12 +68,12 @@ pub(super) fn measurements(run: &Recording) -> RunResults {
 /// The counterexample, with the nodes that served the operations of a register.
 fn counterexample(run: &Recording) -> Option<Counterexample> {
     let mut found = run.examined.checked.counterexample.clone()?;
-    if run.test.ops().is_none() {
+    if run.plan.ops().is_none() {
         let (era, roles) = (
             run.system.properties().era,
-            run.test.without_other_groups(&run.nemesis),
+            run.plan.without_other_groups(&run.nemesis),
         );
-        found.answered = Scene::new(&run.test, era, run.history(), &run.faults, &roles).describe(&found);
+        found.answered = Scene::new(&run.plan, era, run.history(), &run.faults, &roles).describe(&found);
     }
     Some(found)
 }

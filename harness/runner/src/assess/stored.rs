@@ -9,21 +9,22 @@ use super::history::count_events;
 use super::names::RUN_FINISHED;
 use super::rules::completeness;
 use super::{Assessed, assess, decision};
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::config::schedule_file;
-use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
+use crate::masking;
 use crate::recording::Facts;
 use crate::report::{redraw, write};
-use crate::store::{RunDirectory, secrets};
+use crate::store::RunDirectory;
 
 impl Assessed {
     /// Writes the derived files. Returns the errors, which prevent a pass but hide no violation.
     pub(crate) fn store(&mut self, directory: &RunDirectory, mut errors: Vec<String>) -> Vec<String> {
         // Events are masked when they are written, but errors and facts that were never written may quote a secret.
-        self.results = secrets::masked_results(std::mem::take(&mut self.results));
+        self.results = masking::masked_results(std::mem::take(&mut self.results));
         let (run, results) = (&self.run, &mut self.results);
-        let (test, plots) = (&run.test, directory.plots());
+        let (plan, plots) = (&run.plan, directory.plots());
         let mut files = Vec::new();
         if let Some(messages) = &run.messages {
             files.push((
@@ -34,14 +35,14 @@ impl Assessed {
         if let Some(acceleration) = &self.acceleration {
             files.push((
                 directory.speed(),
-                secrets::masked_document(serde_json::to_value(acceleration).expect("it is plain data"))
+                masking::masked_document(serde_json::to_value(acceleration).expect("it is plain data"))
                     .to_string(),
             ));
         }
-        if !test.faults.schedule.events.is_empty() {
+        if !plan.faults.schedule.events.is_empty() {
             files.push((
                 directory.schedule(),
-                schedule_file::to_toml(&test.faults.schedule, &results.faults, test.first_node()),
+                schedule_file::to_toml(&plan.faults.schedule, &results.faults, plan.first_node()),
             ));
         }
         let mut written = Vec::from_iter(
@@ -52,7 +53,7 @@ impl Assessed {
         written.push(fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error)));
         written.push(write::store_report(
             directory,
-            test,
+            plan,
             results,
             &run.examined.run,
             &run.nemesis,
@@ -102,12 +103,12 @@ pub fn completed(run: &RunDirectory, registry: &Registry) -> Result<RunResults> 
 /// # Errors
 /// [`Failure::Input`] if its configuration or its record cannot be read.
 pub fn truncation(run: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<Option<Gap>> {
-    let (ops, test) = (&results.ops, crate::read_plan(&run, registry)?);
+    let (ops, plan) = (&results.ops, crate::read_plan(&run, registry)?);
     // Without a record, only a lower bound is known, because an indeterminate operation may have no completion.
     let recorded = Facts::read(run)?
         .tally
         .map_or(ops.total + ops.ok + ops.fail, |it| it.events());
-    Ok(completeness::truncation(count_events(&test, run), recorded))
+    Ok(completeness::truncation(count_events(&plan, run), recorded))
 }
 
 /// Writes the report of a run, and its other derived files if its results are missing. Stored results are never replaced, because

@@ -11,9 +11,9 @@ use splitbrain_reports::build::Build;
 use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, System, SystemSpec, Task, Volume};
 
 use crate::cluster::container;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::config::upgrade::upgraded;
 use crate::config::{catalog, configure};
 use crate::failure::{Failure, Result};
@@ -30,7 +30,7 @@ const NO_DATA: &str = "/dev/null/data";
 ///
 /// # Errors
 /// [`Failure::Usage`] if the options are invalid, and [`Failure::Host`] if a download fails.
-pub fn identify(options: TestOptions, registry: &Registry) -> Result<Build> {
+pub fn identify(options: Options, registry: &Registry) -> Result<Build> {
     of_test(&configure(options, registry)?)
 }
 
@@ -38,28 +38,28 @@ pub fn identify(options: TestOptions, registry: &Registry) -> Result<Build> {
 ///
 /// # Errors
 /// As [`identify`].
-pub fn of_test(test: &Test) -> Result<Build> {
-    for test in [test].into_iter().chain(&upgraded(test)?) {
-        test.registry().provide(test.system()?, test.program())?;
-        container::provide(test)?;
+pub fn of_test(plan: &Plan) -> Result<Build> {
+    for plan in [plan].into_iter().chain(&upgraded(plan)?) {
+        plan.registry().provide(plan.system()?, plan.program())?;
+        container::provide(plan)?;
     }
-    let output = fetch::version_output(test.system()?, test.program())?;
-    current(test, output.as_deref())
+    let output = fetch::version_output(plan.system()?, plan.program())?;
+    current(plan, output.as_deref())
 }
 
 /// The build of a system that is installed, given the output of its version command.
-pub(crate) fn current(test: &Test, version_output: Option<&str>) -> Result<Build> {
+pub(crate) fn current(plan: &Plan, version_output: Option<&str>) -> Result<Build> {
     let mut build = Build::default();
-    if !test.is_external() {
+    if !plan.is_external() {
         let mut code = Code::default();
-        for test in [test].into_iter().chain(&upgraded(test)?) {
-            add_system(&mut code, test)?;
+        for plan in [plan].into_iter().chain(&upgraded(plan)?) {
+            add_system(&mut code, plan)?;
         }
         build.digest = code.digest();
     }
     // The secrets are known only now that the templates have been rendered.
     build.version = version_output.and_then(version);
-    build.label = test.build_label.as_deref().map(recorded);
+    build.label = plan.build_label.as_deref().map(recorded);
     Ok(build)
 }
 
@@ -78,13 +78,13 @@ fn recorded(text: &str) -> String {
 }
 
 /// Adds the code of a cluster. Its size, seed and directories are fixed, so that only the options of the system matter.
-fn add_system(code: &mut Code, test: &Test) -> Result<()> {
-    let (system, options) = (test.system()?, Vec::from_iter(test.settings.clone()));
+fn add_system(code: &mut Code, plan: &Plan) -> Result<()> {
+    let (system, options) = (plan.system()?, Vec::from_iter(plan.settings.clone()));
     let prefix = system.spec().package_directory();
     let default = system.spec().with_default_release();
     let default = default
         .as_ref()
-        .map(|spec| test.registry().of_spec(spec))
+        .map(|spec| plan.registry().of_spec(spec))
         .transpose()?;
     let releases = [system].into_iter().chain(&default);
     let releases = releases.filter_map(|it| Some(it.properties().release?.folder.clone()));
@@ -95,15 +95,18 @@ fn add_system(code: &mut Code, test: &Test) -> Result<()> {
             .map(|spec| &*spec.folder),
     );
     let Some(spec) = Some(system.spec()).filter(|spec| !spec.processes.is_empty()) else {
-        code.add_process(&node_task(system, test, &options));
+        code.add_process(&node_task(system, plan, &options));
         return Ok(());
     };
     let site = Site {
         data: &|_| NO_DATA.into(),
         ..Site::sample(spec.default_nodes(), &options, prefix.as_deref())
     };
-    let plan = spec.plan(test.system()?.plain_driver(), &site, 0, 0);
-    for node in plan.map_err(|error| Failure::Usage(spec.explain(&error)))?.nodes {
+    let rendered = spec.plan(plan.system()?.plain_driver(), &site, 0, 0);
+    for node in rendered
+        .map_err(|error| Failure::Usage(spec.explain(&error)))?
+        .nodes
+    {
         add_node(code, &node)?;
     }
     for path in prefix.iter().chain(&spec.server_path(&options)) {
@@ -113,7 +116,7 @@ fn add_system(code: &mut Code, test: &Test) -> Result<()> {
 }
 
 /// The command of a system that has a single one.
-fn node_task(system: &TestedSystem, test: &Test, options: &[(String, String)]) -> Task {
+fn node_task(system: &TestedSystem, plan: &Plan, options: &[(String, String)]) -> Task {
     let id = NodeId(1);
     let nodes = [1, 2, 3].map(|id| NodeAddrs::at(NodeId(id), IpAddr::from([10, 77, 0, id as u8])));
     let command = system.node_command(&NodeSpec {
@@ -129,14 +132,14 @@ fn node_task(system: &TestedSystem, test: &Test, options: &[(String, String)]) -
         log: "error",
         clock_control: None,
         services: None,
-        program: test.program(),
+        program: plan.program(),
     });
     let text = |word: &std::ffi::OsStr| word.to_string_lossy().into_owned();
     let mut words = [command.get_program()]
         .into_iter()
         .chain(command.get_args())
         .map(text);
-    if test.maelstrom().is_some() {
+    if plan.maelstrom().is_some() {
         // The host of a Maelstrom program belongs to the harness.
         words.find(|word| word == "--");
     }

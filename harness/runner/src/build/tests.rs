@@ -58,7 +58,7 @@ fn build(checkout: &TempDir, options: &str) -> Build {
         "splitbrain run --system {}/system.toml {options}",
         checkout.path().display()
     );
-    identify(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap()
+    identify(Options::from_command(&line).unwrap(), &Registry::default()).unwrap()
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn a_build_has_the_whole_version_and_the_label() {
 #[test]
 fn bundled_systems_have_the_digest_of_this_program() {
     let digest = |line| {
-        identify(TestOptions::from_command(line).unwrap(), &Registry::default())
+        identify(Options::from_command(line).unwrap(), &Registry::default())
             .unwrap()
             .digest
             .unwrap()
@@ -129,9 +129,9 @@ fn bundled_systems_have_the_digest_of_this_program() {
 fn the_label_is_validated_and_not_part_of_the_command() {
     let with_label = |label: &str| {
         configure(
-            TestOptions {
+            Options {
                 build: Some(label.to_owned()),
-                ..TestOptions::default()
+                ..Options::default()
             },
             &Registry::default(),
         )

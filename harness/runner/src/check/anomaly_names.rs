@@ -4,7 +4,7 @@ use splitbrain_check::Naming;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Op, VersionScope};
 
-use crate::config::test_file::JudgedMode;
+use crate::config::plan::JudgedMode;
 
 /// What distinguishes lost writes from stale reads in the history of a run with these read modes.
 #[must_use]

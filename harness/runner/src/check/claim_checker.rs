@@ -4,7 +4,7 @@ use splitbrain_check::{CheckOptions, Outcome};
 use splitbrain_checker::history::VersionScope;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
-use crate::config::test_file::JudgedMode;
+use crate::config::plan::JudgedMode;
 use crate::failure::Result;
 
 /// What is known about the run of a history.

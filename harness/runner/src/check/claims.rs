@@ -10,7 +10,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, La
 use super::RunHistory;
 use super::claim_checker::{ClaimChecker, Context};
 use super::register_claims::RegisterClaims;
-use crate::config::test_file::{JudgedMode, Test};
+use crate::config::plan::{JudgedMode, Plan};
 use crate::failure::Result;
 
 /// The claims of a run and their verdicts.
@@ -27,13 +27,13 @@ pub struct Checked {
 impl Checked {
     /// The result for a run without operations that could be checked.
     #[must_use]
-    pub fn empty(test: &Test) -> Self {
+    pub fn empty(plan: &Plan) -> Self {
         let outcome = Outcome::new(0, ClaimVerdict::Unknown, "there are no ops to check".to_owned());
-        let claim = |mode| unknown_claim(test, mode, outcome.reason.clone());
+        let claim = |mode| unknown_claim(plan, mode, outcome.reason.clone());
         Self {
-            claims: test.read_modes.iter().map(claim).collect(),
+            claims: plan.read_modes.iter().map(claim).collect(),
             counterexample: None,
-            outcomes: vec![outcome; test.read_modes.len()],
+            outcomes: vec![outcome; plan.read_modes.len()],
         }
     }
 }
@@ -42,12 +42,12 @@ impl Checked {
 ///
 /// # Errors
 /// If its system is unknown.
-pub fn context(test: &Test) -> Result<Context<'_>> {
+pub fn context(plan: &Plan) -> Result<Context<'_>> {
     Ok(Context {
-        modes: &test.read_modes,
-        versions: test.versions()?,
-        is_user_system: !test.has_exact_versions(),
-        has_clock_faults: test
+        modes: &plan.read_modes,
+        versions: plan.versions()?,
+        is_user_system: !plan.has_exact_versions(),
+        has_clock_faults: plan
             .faults
             .schedule
             .kinds()
@@ -77,12 +77,12 @@ pub fn groups<'a>(
 ///
 /// # Errors
 /// If a claim is unknown, or an operation is not one of the workload.
-pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &CheckOptions) -> Result<Checked> {
+pub fn check_claims(plan: &Plan, run: &RunHistory<'_>, limits: &CheckOptions) -> Result<Checked> {
     check_claims_with(
-        test,
+        plan,
         &run.history,
-        &*run.checker(context(test)?),
-        test.ok_ops_min(),
+        &*run.checker(context(plan)?),
+        plan.ok_ops_min(),
         limits,
     )
 }
@@ -91,18 +91,18 @@ pub fn check_claims(test: &Test, run: &RunHistory<'_>, limits: &CheckOptions) ->
 ///
 /// # Errors
 /// If a claim is unknown.
-pub fn check_registers(test: &Test, history: &History, limits: &CheckOptions) -> Result<Checked> {
+pub fn check_registers(plan: &Plan, history: &History, limits: &CheckOptions) -> Result<Checked> {
     if history.ops.is_empty() {
-        return Ok(Checked::empty(test));
+        return Ok(Checked::empty(plan));
     }
-    let checker = RegisterClaims::new(history, context(test)?).without_measurements();
-    check_claims_with(test, history, &checker, test.ok_ops_min(), limits)
+    let checker = RegisterClaims::new(history, context(plan)?).without_measurements();
+    check_claims_with(plan, history, &checker, plan.ok_ops_min(), limits)
 }
 
 /// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its
 /// mode.
 pub(super) fn check_claims_with(
-    test: &Test,
+    plan: &Plan,
     history: &History,
     checker: &dyn ClaimChecker,
     reads_min: u64,
@@ -115,7 +115,7 @@ pub(super) fn check_claims_with(
         };
         let reads = history.ops.iter().filter(is_read).count() as u64;
         report(
-            test,
+            plan,
             checker,
             modes,
             finding,
@@ -123,7 +123,7 @@ pub(super) fn check_claims_with(
             limits,
         )
     };
-    let groups = groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str()));
+    let groups = groups(checker, plan.read_modes.iter().map(|mode| mode.claim.as_str()));
     let (mut by_mode, mut joint) = (BTreeMap::new(), Vec::new());
     for (groups_left, (claim, modes)) in (1..=groups.len() as u32).rev().zip(&groups) {
         let limits = limits.for_part(groups_left);
@@ -157,7 +157,7 @@ pub(super) fn check_claims_with(
             }
         }
     }
-    let invariant = checker.invariant_violation(&test.system, limits);
+    let invariant = checker.invariant_violation(&plan.system, limits);
     let invariant = invariant.map(|(claim, found)| {
         let outcome = Outcome {
             counterexample: Some(found),
@@ -178,14 +178,14 @@ pub(super) fn check_claims_with(
 /// The claim of these read modes as the results show it. With `too_few_reads`, it had no chance to be violated and does
 /// not hold.
 fn report(
-    test: &Test,
+    plan: &Plan,
     checker: &dyn ClaimChecker,
     modes: &[usize],
     mut finding: Outcome,
     too_few_reads: Option<u64>,
     limits: &CheckOptions,
 ) -> (Claim, Outcome) {
-    let selected = || modes.iter().map(|mode| &test.read_modes[*mode]);
+    let selected = || modes.iter().map(|mode| &plan.read_modes[*mode]);
     let mut claim = Claim {
         read_mode: selected()
             .map(|mode| mode.name.as_str())
@@ -200,7 +200,7 @@ fn report(
             .iter()
             .flat_map(|found| found.ops.clone())
             .collect(),
-        ..unknown_claim(test, &test.read_modes[modes[0]], finding.reason.clone())
+        ..unknown_claim(plan, &plan.read_modes[modes[0]], finding.reason.clone())
     };
     if modes.len() > 1 {
         claim.promise =
@@ -222,9 +222,9 @@ fn report(
     (claim, finding)
 }
 
-fn unknown_claim(test: &Test, mode: &JudgedMode, reason: String) -> Claim {
+fn unknown_claim(plan: &Plan, mode: &JudgedMode, reason: String) -> Claim {
     Claim {
-        system: test.system.clone(),
+        system: plan.system.clone(),
         read_mode: mode.name.clone(),
         claim: mode.claim.clone(),
         claim_overridden: mode.claim_overridden,
@@ -249,7 +249,7 @@ mod tests {
     use super::*;
     use crate::check::{results, run_options};
     use crate::config::defaults::OK_OPS_MIN;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
     use ClaimVerdict::{Invalid, Unknown, Valid};
 
@@ -290,10 +290,10 @@ mod tests {
             "splitbrain run --read-mode {} {options}",
             history.read_modes.join(",")
         );
-        let test = crate::config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default())
-            .unwrap();
-        let limits = run_options(test.check_time_limit);
-        check_claims(&test, &RunHistory::of_registers(history.clone()), &limits).unwrap()
+        let plan =
+            crate::config::configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let limits = run_options(plan.check_time_limit);
+        check_claims(&plan, &RunHistory::of_registers(history.clone()), &limits).unwrap()
     }
 
     fn verdicts(judgement: &Checked) -> Vec<ClaimVerdict> {
@@ -431,13 +431,13 @@ mod tests {
         for op in history.ops.iter_mut().filter(|op| op.invoked_ns > load_end_ns) {
             (op.observed, op.version) = (Some(Some(Value(1))), Some(Version(1)));
         }
-        let options = TestOptions::from_command("splitbrain run --read-mode log,leader-local").unwrap();
-        let test = crate::config::configure(options, &Registry::default()).unwrap();
-        let limits = run_options(test.check_time_limit).for_run(splitbrain_check::RunTimes {
+        let options = Options::from_command("splitbrain run --read-mode log,leader-local").unwrap();
+        let plan = crate::config::configure(options, &Registry::default()).unwrap();
+        let limits = run_options(plan.check_time_limit).for_run(splitbrain_check::RunTimes {
             load_end_ns: Some(load_end_ns),
             final_state_ns: None,
         });
-        let checked = check_claims(&test, &RunHistory::of_registers(history), &limits).unwrap();
+        let checked = check_claims(&plan, &RunHistory::of_registers(history), &limits).unwrap();
         let figures = &checked.claims[1].staleness;
         assert_eq!((figures.reads, figures.stale_per_million), (2 * OK_OPS_MIN, 1e6));
     }

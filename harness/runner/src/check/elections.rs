@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_reports::results::NemesisEvent;
 
+use crate::config::plan::Plan;
 use crate::config::profile::Profile;
-use crate::config::test_file::Test;
 
 /// Status responses that contradict election safety.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,8 +20,8 @@ pub(crate) struct Irregularity {
 }
 
 /// The first irregularity of each type, in time order.
-pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irregularity> {
-    let Ok(system) = test.system() else {
+pub(crate) fn irregularities(plan: &Plan, nemesis: &[NemesisEvent]) -> Vec<Irregularity> {
+    let Ok(system) = plan.system() else {
         return Vec::new();
     };
     let (properties, profile) = (system.properties(), Profile::of(system));
@@ -30,12 +30,12 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     {
         return Vec::new();
     }
-    let has = |kind| test.faults.schedule.kinds().contains(&kind);
+    let has = |kind| plan.faults.schedule.kinds().contains(&kind);
     let is_claimed = system.has_election_safety()
-        && test.options.control.is_none()
+        && plan.options.control.is_none()
         && !has(FaultKind::CorruptFile)
         && !has(FaultKind::Traitor)
-        && !test
+        && !plan
             .faults
             .schedule
             .events
@@ -44,9 +44,9 @@ pub(crate) fn irregularities(test: &Test, nemesis: &[NemesisEvent]) -> Vec<Irreg
     // A sole voter can report its election before that is durable, and a new member starts without a term. The action of a system
     // file may replace a member.
     let may_replace = has(FaultKind::Membership) || has(FaultKind::Action) && profile.erases_members;
-    let is_durable = test.layout().voters > 1 && !may_replace;
+    let is_durable = plan.layout().voters > 1 && !may_replace;
     find(
-        &test.without_other_groups(nemesis),
+        &plan.without_other_groups(nemesis),
         properties.era,
         is_claimed,
         is_durable,

@@ -14,7 +14,7 @@ use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::results::NemesisEvent;
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::history::read_nemesis;
 use crate::store::compaction;
 
@@ -36,17 +36,17 @@ pub(crate) struct Tolerance {
 impl Tolerance {
     /// The tolerance of the run with this history file or directory; `None` unless it has leases and clock faults. If its faults cannot
     /// be read, no duration is checked.
-    pub(crate) fn of_run(test: &Test, history: &Path) -> Option<Self> {
-        let has_faults = test
+    pub(crate) fn of_run(plan: &Plan, history: &Path) -> Option<Self> {
+        let has_faults = plan
             .faults
             .schedule
             .kinds()
             .into_iter()
             .any(FaultKind::strikes_clocks);
-        if !has_faults || !test.ops()?.model.has_leases() {
+        if !has_faults || !plan.ops()?.model.has_leases() {
             return None;
         }
-        if test
+        if plan
             .faults
             .schedule
             .events
@@ -63,7 +63,7 @@ impl Tolerance {
         let events = (history.exists() || compaction::compressed(history).is_some())
             .then(|| read_nemesis(&file).ok())
             .flatten();
-        Some(events.map_or_else(Self::unlimited, |events| Self::of_events(test, &events)))
+        Some(events.map_or_else(Self::unlimited, |events| Self::of_events(plan, &events)))
     }
 
     /// Checks no duration.
@@ -74,11 +74,11 @@ impl Tolerance {
         }
     }
 
-    fn of_events(test: &Test, events: &[NemesisEvent]) -> Self {
-        let is_monotonic = test.spec().monotonic_leases;
-        let kinds = test.faults.schedule.kinds();
+    fn of_events(plan: &Plan, events: &[NemesisEvent]) -> Self {
+        let is_monotonic = plan.spec().monotonic_leases;
+        let kinds = plan.faults.schedule.kinds();
         // A restart resets the clock of a bundled node.
-        let has_one_clock = test.all_nodes().len() == 1 && kinds.iter().all(|kind| kind.strikes_clocks());
+        let has_one_clock = plan.all_nodes().len() == 1 && kinds.iter().all(|kind| kind.strikes_clocks());
         let mut tolerance = Self::default();
         for event in events {
             let NemesisEvent::Start {
@@ -103,7 +103,7 @@ impl Tolerance {
                 }
                 Some(FaultKind::Clock) if is_monotonic => {}
                 // Only the jump of a virtual clock is reverted.
-                Some(FaultKind::Clock) if test.skews_virtual_clocks() => {
+                Some(FaultKind::Clock) if plan.skews_virtual_clocks() => {
                     tolerance.jumps.push(start_ns..stop_ns);
                 }
                 Some(_) => tolerance.jumps.push(start_ns..u64::MAX),
@@ -164,13 +164,13 @@ impl Tolerance {
     }
 
     /// The limit that the tolerance puts on the test.
-    pub(crate) fn limit(&self, test: &Test) -> Option<Limit> {
+    pub(crate) fn limit(&self, plan: &Plan) -> Option<Limit> {
         let detail = match (self.jumps.is_empty(), self.offsets.is_empty()) {
             (true, true) => return None,
             (true, false) => "leases may expire early by the offset that drift has accumulated",
             (false, _) => "early expiry is not checked around clock jumps, nor late expiry after one",
         };
-        let advice = test
+        let advice = plan
             .spec()
             .has_file()
             .then(|| "if they use the monotonic clock, set `monotonic-leases = true`".to_owned());

@@ -12,7 +12,7 @@ use super::claims::{Checked, check_claims, check_claims_with};
 use super::partition::{self, Parts};
 use super::streamed::Streamed;
 use super::{RunHistory, run_history};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 
 /// A smaller file is loaded.
@@ -26,7 +26,7 @@ const WHOLE_TXNS_MAX: u64 = 200_000;
 
 /// A history that is too long to load.
 pub struct Long<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     file: &'a Path,
     /// The number of its ops, or an estimate.
     ops: u64,
@@ -59,28 +59,28 @@ impl Outcome {
 impl<'a> Long<'a> {
     /// `None` if the history in `file` is short, or can only be checked as a whole. `ops` is their number, if that is known.
     #[must_use]
-    pub fn of(test: &'a Test, file: &'a Path, ops: Option<u64>) -> Option<Self> {
-        Self::above(test, file, ops, WHOLE_OPS_MAX, 0)
+    pub fn of(plan: &'a Plan, file: &'a Path, ops: Option<u64>) -> Option<Self> {
+        Self::above(plan, file, ops, WHOLE_OPS_MAX, 0)
     }
 
     /// The same for a run that has just ended.
-    pub(crate) fn for_run(test: &'a Test, file: &'a Path, ops: u64) -> Option<Self> {
-        Self::above(test, file, Some(ops), RUN_WHOLE_OPS_MAX, 0)
+    pub(crate) fn for_run(plan: &'a Plan, file: &'a Path, ops: u64) -> Option<Self> {
+        Self::above(plan, file, Some(ops), RUN_WHOLE_OPS_MAX, 0)
     }
 
     /// The same for the `check` command.
     #[must_use]
-    pub fn for_check(test: &'a Test, file: &'a Path) -> Option<Self> {
-        Self::above(test, file, None, WHOLE_OPS_MAX, WHOLE_TXNS_MAX)
+    pub fn for_check(plan: &'a Plan, file: &'a Path) -> Option<Self> {
+        Self::above(plan, file, None, WHOLE_OPS_MAX, WHOLE_TXNS_MAX)
     }
 
     /// The same for a history of any size, so that tests can compare both ways of checking it.
     #[must_use]
-    pub fn regardless_of_size(test: &'a Test, file: &'a Path, ops: u64) -> Option<Self> {
-        Self::new(test, file, ops, partition::is_possible(test))
+    pub fn regardless_of_size(plan: &'a Plan, file: &'a Path, ops: u64) -> Option<Self> {
+        Self::new(plan, file, ops, partition::is_possible(plan))
     }
 
-    fn above(test: &'a Test, file: &'a Path, ops: Option<u64>, register_ops: u64, txns: u64) -> Option<Self> {
+    fn above(plan: &'a Plan, file: &'a Path, ops: Option<u64>, register_ops: u64, txns: u64) -> Option<Self> {
         let ops = match (file.metadata().map(|metadata| metadata.len()), ops) {
             (Ok(..BYTES_MIN), _) => return None,
             (Ok(_), Some(ops)) => ops,
@@ -93,17 +93,17 @@ impl<'a> Long<'a> {
                 (bytes >= BYTES_MIN).then_some(ops.unwrap_or(lines / 2))?
             }
         };
-        if ops <= txns && test.ops().is_some_and(|ops| ops.model.has_transactions()) {
+        if ops <= txns && plan.ops().is_some_and(|ops| ops.model.has_transactions()) {
             return None;
         }
-        let has_parts = partition::is_possible(test) && ops > register_ops.min(partition::ops_that_fit());
-        Self::new(test, file, ops, has_parts)
+        let has_parts = partition::is_possible(plan) && ops > register_ops.min(partition::ops_that_fit());
+        Self::new(plan, file, ops, has_parts)
     }
 
-    fn new(test: &'a Test, file: &'a Path, ops: u64, has_parts: bool) -> Option<Self> {
-        let streamed = Streamed::of(test, file);
+    fn new(plan: &'a Plan, file: &'a Path, ops: u64, has_parts: bool) -> Option<Self> {
+        let streamed = Streamed::of(plan, file);
         (streamed.is_some() || has_parts).then_some(Self {
-            test,
+            plan,
             file,
             ops,
             streamed,
@@ -118,12 +118,12 @@ impl<'a> Long<'a> {
         let Some(streamed) = &self.streamed else {
             let parts = Parts {
                 load_end_ns: limits.run.and_then(|run| run.load_end_ns).unwrap_or(u64::MAX),
-                ..Parts::new(self.test, self.file, self.ops)
+                ..Parts::new(self.plan, self.file, self.ops)
             };
             return Ok(self.complete(parts.check(Some(limits), &[], each)?, limits));
         };
         let mut run = streamed.sample(self.ops, each)?;
-        let checked = check_claims_with(self.test, &run.history, streamed, self.test.ok_ops_min(), limits)?;
+        let checked = check_claims_with(self.plan, &run.history, streamed, self.plan.ok_ops_min(), limits)?;
         run.omitted.part = !streamed.out_of_memory().is_empty();
         let shown = checked
             .counterexample
@@ -148,8 +148,8 @@ impl<'a> Long<'a> {
         if !outcome.checked.claims.iter().all(is_settled)
             && outcome.gap.is_none()
             && self.ops <= WHOLE_OPS_MAX.min(partition::ops_that_fit())
-            && let Ok(run) = RunHistory::read(self.test, self.file)
-            && let Ok(checked) = check_claims(self.test, &run, &limits.renewed())
+            && let Ok(run) = RunHistory::read(self.plan, self.file)
+            && let Ok(checked) = check_claims(self.plan, &run, &limits.renewed())
             && !loses_verdict(&outcome.checked.claims, &checked.claims)
         {
             (outcome.run, outcome.checked) = (run, checked);
@@ -184,7 +184,7 @@ impl<'a> Long<'a> {
         each: &mut dyn FnMut(&History),
     ) -> Result<RunHistory<'static>> {
         let Some(streamed) = &self.streamed else {
-            let outcome = Parts::new(self.test, self.file, self.ops).check(None, shown, each)?;
+            let outcome = Parts::new(self.plan, self.file, self.ops).check(None, shown, each)?;
             let failed = |gap| Failure::host(format!("{}: {gap}; provide more memory", self.file.display()));
             return outcome.gap.map(failed).map_or(Ok(outcome.run), Err);
         };

@@ -19,7 +19,7 @@ use super::claim_checker::{ClaimChecker, Context};
 use super::leases::Tolerance;
 use super::memory::WithinRoom;
 use super::register_claims::RegisterClaims;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::store::compaction;
 use crate::workload::Ops;
 use crate::workload::ops::Effect;
@@ -62,10 +62,10 @@ impl<'a> RunHistory<'a> {
     ///
     /// # Errors
     /// If the file cannot be read or parsed.
-    pub fn read(test: &Test, file: &Path) -> Result<Self, ReadError> {
+    pub fn read(plan: &Plan, file: &Path) -> Result<Self, ReadError> {
         let (input, name) = open(file)?;
         let mut input = WithinRoom::new(input);
-        let Some(ops) = test.ops() else {
+        let Some(ops) = plan.ops() else {
             let parsed = read_native(input, &name)?;
             return Ok(Self {
                 warnings: parsed.warnings.iter().map(ToString::to_string).collect(),
@@ -73,7 +73,7 @@ impl<'a> RunHistory<'a> {
             });
         };
         let imported = ops.model.read(&mut input, Some(Format::ElleJson), &name)?;
-        Ok(Self::of_run(Cow::Owned(imported), test, ops, file))
+        Ok(Self::of_run(Cow::Owned(imported), plan, ops, file))
     }
 
     /// A history of registers.
@@ -87,11 +87,11 @@ impl<'a> RunHistory<'a> {
 
     /// Operations with JSON values, from a run of `test`.
     #[must_use]
-    pub fn of_run(imported: Cow<'a, Imported>, test: &Test, ops: &'static Ops, file: &Path) -> Self {
-        let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, test)).collect();
+    pub fn of_run(imported: Cow<'a, Imported>, plan: &Plan, ops: &'static Ops, file: &Path) -> Self {
+        let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, plan)).collect();
         Self {
-            leases: Tolerance::of_run(test, file),
-            ..Self::of_calls(imported, ops, test.header(), &places, file)
+            leases: Tolerance::of_run(plan, file),
+            ..Self::of_calls(imported, ops, plan.header(), &places, file)
         }
     }
 
@@ -208,15 +208,15 @@ fn calls(read: &Imported) -> &[Call] {
 }
 
 /// Where a call of a run was asked for. The client of a thread has one read mode for ever, and one node unless clients move on.
-pub(super) fn place(call: &Call, test: &Test) -> Place {
-    let place = test
+pub(super) fn place(call: &Call, plan: &Plan) -> Place {
+    let place = plan
         .load
         .threads
-        .get(process(call) as usize % test.load.concurrency.max(1));
-    let node = place.filter(|_| test.options.move_every.is_none());
-    let node = node.and_then(|place| test.cluster.nodes.iter().position(|node| *node == place.node));
+        .get(process(call) as usize % plan.load.concurrency.max(1));
+    let node = place.filter(|_| plan.options.move_every.is_none());
+    let node = node.and_then(|place| plan.cluster.nodes.iter().position(|node| *node == place.node));
     let mode = place.and_then(|place| {
-        test.read_modes
+        plan.read_modes
             .iter()
             .position(|mode| mode.name == place.read_mode)
     });

@@ -10,7 +10,7 @@ use splitbrain_checker::history::{Action, History, Op, Outcome, ProcessId};
 use splitbrain_reports::results::Claim;
 
 use crate::config::claims::{PER_CONNECTION, model_of};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 
 /// Whether a client read by one of these read modes at another server than that of its previous successful operation.
 #[must_use]
@@ -37,10 +37,10 @@ pub fn is_reportable(model: Consistency, claim: &str, have_moved: bool) -> bool 
 }
 
 /// Appends [`PER_CONNECTION`] to the session models in the results of the read modes whose claims are limited that way.
-pub(crate) fn qualify(claims: &mut [Claim], test: &Test) {
+pub(crate) fn qualify(claims: &mut [Claim], plan: &Plan) {
     for (claim, mode) in claims
         .iter_mut()
-        .zip(&test.read_modes)
+        .zip(&plan.read_modes)
         .filter(|(_, mode)| mode.per_connection)
     {
         claim.claim = mode.full_claim();

@@ -8,7 +8,7 @@ use splitbrain_nemesis::process::{ClockControl, find_faketime};
 use splitbrain_nemesis::schedule::{DRIFT, FaultKind};
 use splitbrain_systems::Clocks;
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result, host};
 
 /// The directory of the control sockets and the virtual clocks. It is in the sandbox's own `/run`, whose paths are short
@@ -17,13 +17,13 @@ pub(crate) const CLOCKS: &str = "/run/clocks";
 
 /// Prepares the clock of a node, and returns its control. `path` is the node's own in [`CLOCKS`].
 pub(super) fn prepare(
-    test: &Test,
+    plan: &Plan,
     path: PathBuf,
     namespace: &Namespace,
     has_faults: bool,
 ) -> Result<Option<ClockControl>> {
     let failed = |error| host("preparing a clock", &error);
-    let skews_virtual = has_faults && test.skews_virtual_clocks();
+    let skews_virtual = has_faults && plan.skews_virtual_clocks();
     // Every node of a traced run gets one, because that also gives it a tracer thread of its own.
     if splitbrain_clock::is_virtual() {
         let clock = Clock::create(
@@ -33,17 +33,17 @@ pub(super) fn prepare(
         )
         .map_err(failed)?;
         // A reading by our supervisor or Maelstrom host must not confirm a fault.
-        if !test.spec().processes.is_empty() || test.maelstrom().is_some() {
+        if !plan.spec().processes.is_empty() || plan.maelstrom().is_some() {
             clock.exempt_first_program();
         }
         if skews_virtual {
-            if test.faults.schedule.kinds().contains(&FaultKind::Drift) {
+            if plan.faults.schedule.kinds().contains(&FaultKind::Drift) {
                 clock.set_slowest_rate(1.0 - DRIFT);
             }
             return Ok(Some(ClockControl::of_virtual(clock)));
         }
     }
-    Ok(match test.system()?.properties().clocks {
+    Ok(match plan.system()?.properties().clocks {
         Clocks::Orders => Some(ClockControl::at(path)),
         // The library slows down every reading, so only runs with clock faults load it.
         Clocks::Preload if has_faults => {

@@ -9,7 +9,7 @@ use splitbrain_systems::System;
 
 use super::nodes::Cluster;
 use super::{external, nodes};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::store::RunDirectory;
 use splitbrain_systems::TestedSystem;
@@ -18,7 +18,7 @@ use splitbrain_systems::TestedSystem;
 #[derive(Debug)]
 pub(crate) struct Kind {
     /// Creates the cluster, without starting it.
-    pub(crate) build: fn(&Test, &TestedSystem, &RunDirectory) -> Result<Cluster>,
+    pub(crate) build: fn(&Plan, &TestedSystem, &RunDirectory) -> Result<Cluster>,
     /// Whether the nodes run in the sandbox, which shows their processes and removes every fault when it ends.
     pub(crate) is_sandboxed: bool,
     /// How long a fault may take beyond its schedule, unless only its triggers and actions delay it.
@@ -32,8 +32,8 @@ pub(crate) struct Kind {
 }
 
 impl Kind {
-    pub(crate) fn of(test: &Test) -> &'static Self {
-        if test.is_external() {
+    pub(crate) fn of(plan: &Plan) -> &'static Self {
+        if plan.is_external() {
             &external::EXISTING
         } else {
             &nodes::MANAGED

@@ -11,7 +11,7 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_systems::{FORMED, GroupPlan, NodeAddrs, Task, state_dir};
 
 use crate::config::groups::{driver, node};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use splitbrain_drivers::SharedDriver;
 
@@ -33,8 +33,8 @@ pub(crate) struct Group {
 
 impl Group {
     /// `logs` is the directory of the run.
-    pub(super) fn new(test: &Test, plan: GroupPlan, logs: &Path) -> Result<Self> {
-        let (driver, has_leader) = driver(test, &plan, logs)?.unzip();
+    pub(super) fn new(plan: &Plan, rendered: GroupPlan, logs: &Path) -> Result<Self> {
+        let (driver, has_leader) = driver(plan, &rendered, logs)?.unzip();
         // It is in use until this process exits.
         let driver = driver.map(SharedDriver::from);
         let at = |id: &_| {
@@ -48,17 +48,17 @@ impl Group {
             }
         };
         Ok(Self {
-            addrs: plan.nodes.iter().map(at).collect(),
-            awaited: plan.awaited.iter().map(node).collect(),
-            logs: plan
+            addrs: rendered.nodes.iter().map(at).collect(),
+            awaited: rendered.awaited.iter().map(node).collect(),
+            logs: rendered
                 .logs
                 .iter()
                 .map(|(id, path)| (node(id), path.clone()))
                 .collect(),
-            name: plan.name,
-            set_up: plan.set_up,
-            after_forming: plan.after_forming,
-            fails_over: plan.fails_over,
+            name: rendered.name,
+            set_up: rendered.set_up,
+            after_forming: rendered.after_forming,
+            fails_over: rendered.fails_over,
             driver,
             has_leader: has_leader.unwrap_or_default(),
         })

@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use super::nodes::Cluster;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Result, host};
 use crate::history::Clock;
 
@@ -33,17 +33,17 @@ pub(crate) fn journal(run: &Path, node: &str) -> PathBuf {
 /// # Errors
 /// [`Failure::Host`](crate::failure::Failure::Host) if a file cannot be written, or the services cannot listen.
 pub(crate) async fn prepare(
-    test: &Test,
+    plan: &Plan,
     cluster: &Cluster,
     clock: Clock,
     tasks: &mut JoinSet<()>,
 ) -> Result<()> {
-    let Some(table) = test.maelstrom() else {
+    let Some(table) = plan.maelstrom() else {
         return Ok(());
     };
     let (shared, settings) = (
         Path::new(SHARED_DIR),
-        settings(test, table, cluster.directory(), clock),
+        settings(plan, table, cluster.directory(), clock),
     );
     fs::create_dir_all(shared)
         .and_then(|()| fs::write(shared.join(SETTINGS_FILE), serde_json::to_vec(&settings)?))
@@ -56,15 +56,15 @@ pub(crate) async fn prepare(
     let listener = TcpListener::bind(SERVICES).await;
     let (listener, seed) = (
         listener.map_err(|error| host("serving Maelstrom's services", &error))?,
-        test.seed,
+        plan.seed,
     );
     tasks.spawn(async move { match serve_services(listener, seed).await {} });
     Ok(())
 }
 
-fn settings(test: &Test, table: Maelstrom, run: &Path, clock: Clock) -> Settings {
-    let names = test.all_nodes();
-    let mut greeting = test.ops().and_then(|ops| (ops.greeting)(&names));
+fn settings(plan: &Plan, table: Maelstrom, run: &Path, clock: Clock) -> Settings {
+    let names = plan.all_nodes();
+    let mut greeting = plan.ops().and_then(|ops| (ops.greeting)(&names));
     if let Some(topology) = greeting
         .as_mut()
         .and_then(|greeting| greeting.get_mut("topology"))
@@ -80,14 +80,14 @@ fn settings(test: &Test, table: Maelstrom, run: &Path, clock: Clock) -> Settings
     Settings {
         journals: names.iter().map(|node| journal(run, node)).collect(),
         origin_ns: monotonic_ns() - clock.now_ns(),
-        seed: test.seed,
+        seed: plan.seed,
         latency: match table.latency_dist {
             LatencyDistribution::Constant => Latency::Constant(table.latency_ms),
             LatencyDistribution::Uniform => Latency::Uniform(table.latency_ms),
             LatencyDistribution::Exponential => Latency::Exponential(table.latency_ms),
         },
         greeting,
-        repeats_bodies: test.options.shown_logs.received,
+        repeats_bodies: plan.options.shown_logs.received,
         names,
     }
 }

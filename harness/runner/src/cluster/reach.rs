@@ -6,7 +6,7 @@ use splitbrain_nemesis::node::Node;
 use super::container::layer;
 use super::nodes::Cluster;
 use super::supervisor;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Result, host};
 use crate::recording::Reach;
 
@@ -40,18 +40,18 @@ impl Reach {
 }
 
 /// The nodes to which the driver's clients are certain to send requests. If they follow the leader, the poller adds each leader.
-pub(super) fn nodes_with_clients(test: &Test, follow_leader: bool) -> Vec<Node> {
-    let (layout, mut nodes) = (test.layout(), Vec::new());
-    if test.is_driverless() || follow_leader {
+pub(super) fn nodes_with_clients(plan: &Plan, follow_leader: bool) -> Vec<Node> {
+    let (layout, mut nodes) = (plan.layout(), Vec::new());
+    if plan.is_driverless() || follow_leader {
         return nodes;
     }
     // The spare node may never join.
-    for place in test
+    for place in plan
         .placements()
         .into_iter()
-        .filter(|place| !test.is_spare(place.node))
+        .filter(|place| !plan.is_spare(place.node))
     {
-        let indexes = match test.options.move_every {
+        let indexes = match plan.options.move_every {
             Some(_) => layout.nodes_asked(place.read_mode),
             None => place.node..place.node + 1,
         };

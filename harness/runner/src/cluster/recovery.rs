@@ -232,18 +232,18 @@ fn unwatched(error: &io::Error) -> String {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
     /// The timeout and the total wait in seconds, whether that is final, and whether a late recovery passes.
     fn limits(options: &str) -> (u64, u64, bool, bool) {
-        let test = configure(
-            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+        let plan = configure(
+            Options::from_command(&format!("splitbrain run {options}")).unwrap(),
             &Registry::default(),
         )
         .unwrap();
-        let (system, scale) = (test.system().unwrap(), TimeScale::of(&test).unwrap());
-        let limits = Limits::new(system, &scale, Duration::from_secs(1), test.load.time_limit.0);
+        let (system, scale) = (plan.system().unwrap(), TimeScale::of(&plan).unwrap());
+        let limits = Limits::new(system, &scale, Duration::from_secs(1), plan.load.time_limit.0);
         (
             limits.timeout.as_secs(),
             limits.total.as_secs(),

@@ -6,7 +6,7 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{OfferedMode, System};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::Result;
 use crate::failure::contradiction;
 use crate::output;
@@ -76,10 +76,10 @@ pub fn unpromised(system: &TestedSystem, liars: usize, voters: usize) -> Option<
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if nobody knows its system.
-pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
-    let voters = test.layout().voters;
+pub fn unpromised_by(plan: &Plan) -> Result<Option<String>> {
+    let voters = plan.layout().voters;
     let (mut drawn, mut named) = (0, BTreeSet::<Node>::new());
-    for event in &test.faults.schedule.events {
+    for event in &plan.faults.schedule.events {
         match event.variant.target() {
             Target::Traitor(variant) if event.nodes.is_empty() => {
                 drawn = drawn.max(variant.liars(voters));
@@ -90,7 +90,7 @@ pub fn unpromised_by(test: &Test) -> Result<Option<String>> {
     }
     match drawn.max(named.len()) {
         0 => Ok(None),
-        liars => Ok(unpromised(test.system()?, liars, voters)),
+        liars => Ok(unpromised(plan.system()?, liars, voters)),
     }
 }
 
@@ -101,20 +101,20 @@ mod tests {
 
     #[test]
     fn the_command_keeps_the_claim_that_allows_a_trusting_read_mode() {
-        let test = |command: &str| {
-            let options = TestOptions::from_command(command);
+        let plan = |command: &str| {
+            let options = Options::from_command(command);
             options
                 .and_then(|options| configure(options, &Registry::default()))
                 .unwrap()
         };
-        let first = test(
+        let first = plan(
             "splitbrain run --system pbft --nemesis traitor --read-mode read-only --consistency linearizable",
         );
-        assert_eq!(test(&first.command).command, first.command);
+        assert_eq!(plan(&first.command).command, first.command);
     }
     use crate::config::catalog;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
     #[test]
     fn what_a_system_does_not_bear_is_told() {
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn a_test_tells_whether_too_many_will_lie() {
         let is_promised = |line: &str| {
-            let options = TestOptions::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
+            let options = Options::from_command(&format!("splitbrain run --nodes 4 {line}")).unwrap();
             unpromised_by(&configure(options, &Registry::default()).unwrap())
                 .unwrap()
                 .is_none()

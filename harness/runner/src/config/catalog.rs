@@ -114,7 +114,7 @@ pub fn asked_for<'a>(system: Option<&'a str>, mutant: Option<&'a str>) -> &'a st
 
 impl Registry {
     /// The system of this name, which may tell a released version (`etcd@3.4.16`, `etcd@newest`), or the one that this file describes.
-    /// A bare name never means a system file; for the system of a run, use [`super::test_file::Test::system`].
+    /// A bare name never means a system file; for the system of a run, use [`super::plan::Plan::system`].
     ///
     /// # Errors
     /// [`Failure::Usage`] if there is none, with the known ones, or if the file describes none.

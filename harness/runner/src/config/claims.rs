@@ -4,7 +4,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_systems::{Asked, OfferedMode, System};
 
 use super::catalog;
-use super::test_file::JudgedMode;
+use super::plan::JudgedMode;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;

@@ -4,8 +4,8 @@ use splitbrain_systems::{System, SystemSpec};
 
 use super::catalog;
 use super::defaults::{MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT};
-use super::options::TestOptions;
-use super::test_file::JudgedMode;
+use super::options::Options;
+use super::plan::JudgedMode;
 use crate::failure::{Result, contradiction};
 use crate::units::{CONCURRENCY_MAX, Concurrency, Span};
 use crate::workload::{Mix, Placement, Spacing, Weights, Workload};
@@ -31,7 +31,7 @@ pub fn usual_op_timeout(system: &TestedSystem) -> Result<Span> {
     })
 }
 
-pub(super) fn mix(options: &TestOptions, system: &TestedSystem, workload: &Workload) -> Result<Mix> {
+pub(super) fn mix(options: &Options, system: &TestedSystem, workload: &Workload) -> Result<Mix> {
     let mut default = (workload.mix)();
     if !system.properties().has_cas {
         default.weights.cas = 0;

@@ -9,8 +9,8 @@ use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{Clocks, MembershipChanges, System};
 
-use super::options::TestOptions;
-use super::test_file::Test;
+use super::options::Options;
+use super::plan::Plan;
 use super::{external, uses_virtual_clocks, voids_trust_in_clocks};
 use crate::failure::{Failure, Result};
 use splitbrain_systems::TestedSystem;
@@ -69,7 +69,7 @@ pub fn host_lacks(kind: FaultKind, system: &TestedSystem, probe: &Probe) -> Opti
 ///
 /// # Errors
 /// [`Failure::Host`] if the host cannot be probed.
-pub(super) fn expand(options: &TestOptions, test: &Test) -> Result<(Vec<String>, Vec<String>)> {
+pub(super) fn expand(options: &Options, plan: &Plan) -> Result<(Vec<String>, Vec<String>)> {
     let (all, mut names): (Vec<_>, Vec<_>) = options
         .nemesis
         .iter()
@@ -78,14 +78,14 @@ pub(super) fn expand(options: &TestOptions, test: &Test) -> Result<(Vec<String>,
     if all.is_empty() {
         return Ok((names, Vec::new()));
     }
-    let system = test.system()?;
-    let probe = (!test.is_external()).then(probe).transpose()?;
+    let system = plan.system()?;
+    let probe = (!plan.is_external()).then(probe).transpose()?;
     let mut lacking = BTreeMap::<String, Vec<&str>>::new();
-    for kind in test
+    for kind in plan
         .registry()
         .fault_kinds()
         .into_iter()
-        .filter(|kind| applies(*kind, system, test, &options.option))
+        .filter(|kind| applies(*kind, system, plan, &options.option))
     {
         match probe.and_then(|probe| host_lacks(kind, system, probe)) {
             Some(reason) => lacking.entry(reason).or_default().push(kind.name()),
@@ -118,14 +118,14 @@ fn probe() -> Result<&'static Probe> {
 }
 
 /// Whether `all` includes the type for this cluster, on a host that supports all.
-fn applies(kind: FaultKind, system: &TestedSystem, test: &Test, options: &[String]) -> bool {
-    let voters = test.layout().voters;
+fn applies(kind: FaultKind, system: &TestedSystem, plan: &Plan, options: &[String]) -> bool {
+    let voters = plan.layout().voters;
     let is_possible = match kind {
-        FaultKind::Upgrade => test.upgrade_to.is_some(),
+        FaultKind::Upgrade => plan.upgrade_to.is_some(),
         FaultKind::Traitor => (system.properties().byzantine_nodes_max)(voters) > 0,
         FaultKind::Membership => match system.properties().membership {
-            MembershipChanges::Observers => test.cluster.observers > 0,
-            _ => test.cluster.observers == 0 || !system.spec().has_file(),
+            MembershipChanges::Observers => plan.cluster.observers > 0,
+            _ => plan.cluster.observers == 0 || !system.spec().has_file(),
         },
         // The run would have to skip the read modes that rely on clocks.
         _ if system.read_modes().iter().any(|mode| mode.trusts_clocks) => {
@@ -136,7 +136,7 @@ fn applies(kind: FaultKind, system: &TestedSystem, test: &Test, options: &[Strin
     is_possible
         && suits(kind, system)
         && is_default(kind, system)
-        && !kind.variants(super::faults::targets(system, test)).is_empty()
+        && !kind.variants(super::faults::targets(system, plan)).is_empty()
         && external::check_faults(system, &[kind]).is_ok()
 }
 
@@ -148,19 +148,19 @@ mod tests {
 
     /// The types of `all`, after checking that a run accepts them together.
     fn all(options: &str) -> Vec<&'static str> {
-        let test = |more: &str| {
+        let plan = |more: &str| {
             configure(
-                TestOptions::from_command(&format!("splitbrain run {options} {more}")).unwrap(),
+                Options::from_command(&format!("splitbrain run {options} {more}")).unwrap(),
                 &Registry::default(),
             )
             .unwrap()
         };
-        let plain = test("");
+        let plain = plan("");
         let mut kinds = FaultKind::ALL.to_vec();
         kinds.retain(|kind| applies(*kind, plain.system().unwrap(), &plain, &[]));
         let names = Vec::from_iter(kinds.iter().map(|kind| kind.name()));
         assert_eq!(
-            test(&format!("--nemesis {}", names.join(",")))
+            plan(&format!("--nemesis {}", names.join(",")))
                 .faults
                 .schedule
                 .kinds(),

@@ -8,9 +8,9 @@ use splitbrain_nemesis::schedule::{FaultName, Schedule};
 use splitbrain_systems::SystemSpec;
 
 use super::Speed;
-use super::options::TestOptions;
+use super::options::Options;
+use super::plan::{Parts, Plan};
 use super::sequence::Omission;
-use super::test_file::{Parts, Test};
 use crate::failure::{Failure, Result};
 use crate::units::Span;
 
@@ -58,12 +58,12 @@ impl Parts {
     }
 }
 
-impl Test {
+impl Plan {
     /// The plan that a run executed, given its adaptations in order.
     pub(crate) fn adapted(&self, adaptations: &[Adaptation]) -> Result<Self> {
-        let (mut test, mut delays, mut tail) = (self.clone(), BTreeMap::new(), None);
+        let (mut plan, mut delays, mut tail) = (self.clone(), BTreeMap::new(), None);
         for adaptation in adaptations {
-            let Parts { load, faults, .. } = test.draft();
+            let Parts { load, faults, .. } = plan.draft();
             match *adaptation {
                 Adaptation::NoCas => load.mix.weights.cas = 0,
                 Adaptation::Replanned {
@@ -89,21 +89,21 @@ impl Test {
             }
         }
         if !delays.is_empty() {
-            test.draft().delay(&delays);
+            plan.draft().delay(&delays);
         }
         if let Some(tail) = tail {
-            let Parts { load, faults, .. } = test.draft();
+            let Parts { load, faults, .. } = plan.draft();
             load.time_limit = load
                 .time_limit
                 .min(Span::millis(faults.schedule.end_ms() + tail.as_millis()));
         }
-        Ok(test)
+        Ok(plan)
     }
 
     /// The options that repeat its load with the faults of a schedule file, and with the times that the run measured.
     #[must_use]
-    pub fn options_for_schedule(&self, file: Option<PathBuf>) -> TestOptions {
-        TestOptions {
+    pub fn options_for_schedule(&self, file: Option<PathBuf>) -> Options {
+        Options {
             time_limit: Some(self.load.time_limit),
             failover_time: self.faults.measured_failover_time.or(self.options.failover_time),
             stop_on_violation: self.options.stop_on_violation.filter(|it| *it),
@@ -114,11 +114,11 @@ impl Test {
 
     /// The same plan with options that change nothing that was planned, apart from what `change` does itself.
     fn with(&self, change: impl FnOnce(&mut Parts)) -> Self {
-        let mut test = self.clone();
-        let parts = test.draft();
+        let mut plan = self.clone();
+        let parts = plan.draft();
         change(parts);
         parts.command = parts.options.command();
-        test
+        plan
     }
 
     /// The same plan at this speed.

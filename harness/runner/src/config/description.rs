@@ -2,10 +2,10 @@
 
 use splitbrain_nemesis::schedule::Request;
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::units::Timing;
 
-impl Test {
+impl Plan {
     /// The faults as `--nemesis` names them.
     #[must_use]
     pub fn fault_names(&self) -> Vec<String> {

@@ -4,12 +4,12 @@ use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::System;
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::Result;
 use crate::failure::contradiction;
 use splitbrain_systems::TestedSystem;
 
-impl Test {
+impl Plan {
     /// The host features that its faults of this type need.
     pub(crate) fn needs_of(&self, kind: FaultKind) -> &'static [HostFeature] {
         let scheduled = self.faults.schedule.events.iter().map(|fault| fault.variant);
@@ -23,11 +23,11 @@ impl Test {
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage), with the reason.
-pub(super) fn disks_can_fail(system: &TestedSystem, test: &Test) -> Result<()> {
-    let needs_disks = |kind: &&FaultKind| test.needs_of(**kind).contains(&HostFeature::Disks);
+pub(super) fn disks_can_fail(system: &TestedSystem, plan: &Plan) -> Result<()> {
+    let needs_disks = |kind: &&FaultKind| plan.needs_of(**kind).contains(&HostFeature::Disks);
     match (
         system.properties().needs_real_disks,
-        test.faults.kinds.iter().find(needs_disks),
+        plan.faults.kinds.iter().find(needs_disks),
     ) {
         (Some(reason), Some(kind)) => Err(contradiction(format!(
             "the fault {kind} is impossible with {}: {reason}; omit the fault",
@@ -40,13 +40,13 @@ pub(super) fn disks_can_fail(system: &TestedSystem, test: &Test) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
     #[test]
     fn disk_faults_are_rejected_for_a_system_that_needs_real_disks() {
         let resolved = |line: &str| {
-            let options = TestOptions::from_command(&format!("splitbrain run --system {line}")).unwrap();
+            let options = Options::from_command(&format!("splitbrain run --system {line}")).unwrap();
             configure(options, &Registry::default()).map_err(|failure| failure.to_string())
         };
         let error = resolved("galera --nemesis kill,power").unwrap_err();

@@ -3,7 +3,7 @@
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{System, SystemSpec};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use super::{Speed, draw_seed};
 use crate::failure::{Failure, Result, contradiction};
 use splitbrain_systems::TestedSystem;
@@ -66,34 +66,34 @@ pub(super) fn check_faults(system: &TestedSystem, kinds: &[FaultKind]) -> Result
 }
 
 /// Gives the test of an existing cluster its prefix and its defaults, before its schedule is generated.
-pub(super) fn complete(test: &mut Test) -> Result<()> {
-    let system = &test.system()?.clone();
-    if !test.is_external() {
+pub(super) fn complete(plan: &mut Plan) -> Result<()> {
+    let system = &plan.system()?.clone();
+    if !plan.is_external() {
         return Ok(());
     }
     for (is_wanted, what, reason) in [
         (
-            test.options.control.is_some(),
+            plan.options.control.is_some(),
             "a control",
             "it replaces the data of the nodes",
         ),
         (
-            test.speed.factor() > 1,
+            plan.speed.factor() > 1,
             "--speed",
             "the clocks of the nodes cannot be accelerated",
         ),
         (
-            test.delays_packets(),
+            plan.delays_packets(),
             "--latency or --read-cost",
             "the packets between the nodes cannot be delayed",
         ),
         (
-            test.sights,
+            plan.sights,
             "--coverage",
             "the packets between the nodes cannot be observed",
         ),
         (
-            test.faults.schedule.triggers().next().is_some(),
+            plan.faults.schedule.triggers().next().is_some(),
             "a trigger",
             "the events of the nodes cannot be observed",
         ),
@@ -103,17 +103,17 @@ pub(super) fn complete(test: &mut Test) -> Result<()> {
         }
     }
     // It does not depend on the seed, because a repeated run must not find the data of the first.
-    test.draft().load.key_prefix = format!("splitbrain_{:08x}{:04x}_", draw_seed(), draw_seed() as u16);
-    test.draft().speed = Speed::REAL;
-    if test.options.schedule.is_none() && !test.faults.kinds.is_empty() {
-        let options = &mut test.draft().options;
+    plan.draft().load.key_prefix = format!("splitbrain_{:08x}{:04x}_", draw_seed(), draw_seed() as u16);
+    plan.draft().speed = Speed::REAL;
+    if plan.options.schedule.is_none() && !plan.faults.kinds.is_empty() {
+        let options = &mut plan.draft().options;
         options.fault_overlap.get_or_insert(1);
         options.fault_gap = options.fault_gap.or(FAULT_GAP.parse().ok());
     }
     Ok(())
 }
 
-impl Test {
+impl Plan {
     /// Whether it tests a cluster that Splitbrain did not start.
     pub(crate) fn is_external(&self) -> bool {
         self.spec().is_external()
@@ -121,10 +121,10 @@ impl Test {
 }
 
 /// The options with which a first run injects faults.
-pub(crate) fn suggested_faults(test: &Test) -> Option<String> {
+pub(crate) fn suggested_faults(plan: &Plan) -> Option<String> {
     let mut faults = vec!["partition", "kill", "pause"];
-    faults.retain(|fault| *fault != "partition" || test.all_nodes().len() > 1);
-    let spec = Some(test.spec()).filter(|_| test.is_external())?;
+    faults.retain(|fault| *fault != "partition" || plan.all_nodes().len() > 1);
+    let spec = Some(plan.spec()).filter(|_| plan.is_external())?;
     faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
     Some(match faults.is_empty() {
         true => " --allow-external".to_owned(),

@@ -12,9 +12,9 @@ use super::defaults::TIME_LIMIT_DEFAULT;
 use super::fault_names::ChosenFaults;
 use super::groups::{Traffic, assign_variants, is_assigned};
 use super::node_names::NodeNames;
-use super::options::TestOptions;
+use super::options::Options;
+use super::plan::Plan;
 use super::schedule_file;
-use super::test_file::Test;
 use super::time_scale::{self, Failover, TimeScale, stretched_ms};
 use crate::failure::Result;
 use crate::failure::contradiction;
@@ -40,11 +40,11 @@ const LONG_FAULT_KINDS: [FaultKind; 4] = [
 
 /// The fault types, and the schedule if it comes from a file. A generated one is added by [`complete`].
 pub(super) fn faults(
-    options: &TestOptions,
+    options: &Options,
     system: &TestedSystem,
-    test: &Test,
+    plan: &Plan,
 ) -> Result<(ChosenFaults, Schedule)> {
-    let (control, time_limit) = (test.options.control, test.load.time_limit);
+    let (control, time_limit) = (plan.options.control, plan.load.time_limit);
     let says_how = options.fault_time.is_some()
         || options.fault_gap.is_some()
         || options.timing.is_some()
@@ -74,14 +74,14 @@ pub(super) fn faults(
                  --fault-* options",
             ));
         }
-        let nodes = (test.cluster.nodes.len(), test.first_node());
+        let nodes = (plan.cluster.nodes.len(), plan.first_node());
         let schedule = schedule_file::read_with_names(
             path,
-            &NodeNames::of(test)?,
+            &NodeNames::of(plan)?,
             nodes,
             time_limit,
-            test.seed,
-            &test.registry().fault_kinds(),
+            plan.seed,
+            &plan.registry().fault_kinds(),
         )?;
         let chosen = ChosenFaults {
             kinds: schedule.kinds(),
@@ -89,8 +89,8 @@ pub(super) fn faults(
         };
         return Ok((chosen, schedule));
     }
-    super::actions::reject_bare_actions(&options.nemesis, system, test.registry())?;
-    let chosen = test.registry().faults(&options.nemesis)?;
+    super::actions::reject_bare_actions(&options.nemesis, system, plan.registry())?;
+    let chosen = plan.registry().faults(&options.nemesis)?;
     if chosen.kinds.is_empty() && says_how {
         return Err(contradiction(
             "--timing and the --fault-* options require faults; add --nemesis",
@@ -100,37 +100,37 @@ pub(super) fn faults(
 }
 
 /// Generates the schedule, unless a file or a control has given it, and adds its waits.
-pub(super) fn complete(test: &mut Test) -> Result<()> {
-    let scale = TimeScale::of(test)?;
-    if test.options.schedule.is_some() || test.options.control.is_some() {
-        let (system, mut schedule) = (test.system()?, test.faults.schedule.clone());
-        check_triggers(test, system)?;
+pub(super) fn complete(plan: &mut Plan) -> Result<()> {
+    let scale = TimeScale::of(plan)?;
+    if plan.options.schedule.is_some() || plan.options.control.is_some() {
+        let (system, mut schedule) = (plan.system()?, plan.faults.schedule.clone());
+        check_triggers(plan, system)?;
         name_actions(&mut schedule, system)?;
-        test.draft().faults.schedule = super::waits::added(schedule, test, &scale);
+        plan.draft().faults.schedule = super::waits::added(schedule, plan, &scale);
         return Ok(());
     }
-    let generated = generate(test, &scale, None)?;
+    let generated = generate(plan, &scale, None)?;
     let may_adapt = scale.adapts() && generated.schedule.failover_wait_ms.is_some();
-    let is_derived = test.options.time_limit.is_none()
-        && (test.faults.is_paced || may_adapt || generated.time_limit != TIME_LIMIT_DEFAULT);
-    if test.faults.is_paced && test.options.time_limit.is_some() {
-        test.draft().faults.first_pass = super::sequence::schedule(test, &scale, (None, 0), None)?
+    let is_derived = plan.options.time_limit.is_none()
+        && (plan.faults.is_paced || may_adapt || generated.time_limit != TIME_LIMIT_DEFAULT);
+    if plan.faults.is_paced && plan.options.time_limit.is_some() {
+        plan.draft().faults.first_pass = super::sequence::schedule(plan, &scale, (None, 0), None)?
             .events
             .len();
     }
-    let parts = test.draft();
+    let parts = plan.draft();
     (parts.faults.schedule, parts.load.time_limit) = (generated.schedule, generated.time_limit);
     parts.load.has_derived_time_limit = is_derived;
     Ok(())
 }
 
 /// Rejects triggers that can never fire in this system.
-fn check_triggers(test: &Test, system: &TestedSystem) -> Result<()> {
+fn check_triggers(plan: &Plan, system: &TestedSystem) -> Result<()> {
     let (name, properties, schedule, groups) = (
         system.name(),
         system.properties(),
-        &test.faults.schedule,
-        test.fault_groups()?,
+        &plan.faults.schedule,
+        plan.fault_groups()?,
     );
     for fault in &schedule.events {
         for trigger in fault.triggers() {
@@ -160,8 +160,8 @@ fn check_triggers(test: &Test, system: &TestedSystem) -> Result<()> {
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if the options allow no schedule.
-pub fn drawn(test: &Test) -> Result<Schedule> {
-    Ok(generate(test, &TimeScale::of(test)?, None)?.schedule)
+pub fn drawn(plan: &Plan) -> Result<Schedule> {
+    Ok(generate(plan, &TimeScale::of(plan)?, None)?.schedule)
 }
 
 /// How far the default time limit grows so that every requested fault occurs.
@@ -177,21 +177,21 @@ pub(crate) struct Generated {
 }
 
 /// Generates the faults of `test` for a system of this time scale, and for the `traffic` between its groups if that is known.
-pub(crate) fn generate(test: &Test, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
-    let Generated { schedule, time_limit } = match test.faults.is_paced {
-        true => super::sequence::generate(test, scale, traffic)?,
-        false => with_fixed_times(test, scale)?,
+pub(crate) fn generate(plan: &Plan, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
+    let Generated { schedule, time_limit } = match plan.faults.is_paced {
+        true => super::sequence::generate(plan, scale, traffic)?,
+        false => with_fixed_times(plan, scale)?,
     };
     Ok(Generated {
-        schedule: super::waits::added(schedule, test, scale),
+        schedule: super::waits::added(schedule, plan, scale),
         time_limit,
     })
 }
 
 /// Fixed times are stretched only as far as a time limit allows. Without one, the load lasts as long as they need.
-fn with_fixed_times(test: &Test, scale: &TimeScale) -> Result<Generated> {
-    let time_limit = test.options.time_limit;
-    let factor = match (test.options.fault_time, time_limit) {
+fn with_fixed_times(plan: &Plan, scale: &TimeScale) -> Result<Generated> {
+    let time_limit = plan.options.time_limit;
+    let factor = match (plan.options.fault_time, time_limit) {
         (Some(_), _) => 1.0,
         (None, Some(limit)) => {
             (limit.as_millis() as f64 / UNSTRETCHED_MIN_MS as f64).clamp(1.0, scale.stretch())
@@ -203,33 +203,33 @@ fn with_fixed_times(test: &Test, scale: &TimeScale) -> Result<Generated> {
         Some(limit) => unstretched(limit.as_millis()),
         None => unstretched(TIME_LIMIT_DEFAULT.as_millis()).max(UNSTRETCHED_MIN_MS),
     };
-    let added_ms = long_fault_ms(test, scale, limit_ms)?;
+    let added_ms = long_fault_ms(plan, scale, limit_ms)?;
     let mut intervals = Intervals::for_time_limit(limit_ms);
-    if let Some(range) = test.options.fault_time {
+    if let Some(range) = plan.options.fault_time {
         intervals.fault_ms = range.millis();
     }
-    if let Some((low_ms, high_ms)) = test.options.fault_gap.map(|range| range.millis()) {
+    if let Some((low_ms, high_ms)) = plan.options.fault_gap.map(|range| range.millis()) {
         intervals.gap_ms = (unstretched(low_ms), unstretched(high_ms));
     }
     let mixture = Mixture {
-        overlap: test.options.fault_overlap.map(usize::from),
-        weights: (test.options.fault_weights.as_ref()).map_or_else(
+        overlap: plan.options.fault_overlap.map(usize::from),
+        weights: (plan.options.fault_weights.as_ref()).map_or_else(
             || Ok(BTreeMap::new()),
-            |it| it.resolve(&test.registry().fault_kinds()),
+            |it| it.resolve(&plan.registry().fault_kinds()),
         )?,
-        variants: (test.faults.variants.iter().copied())
-            .filter(|it| !is_assigned(test, it.kind()))
+        variants: (plan.faults.variants.iter().copied())
+            .filter(|it| !is_assigned(plan, it.kind()))
             .collect(),
     };
     // A sole node has links to its clients.
     let has_links = |it: &FaultSpec| it.scope().is_some() && it.kind().strikes_the_network();
     let nodes =
-        targets(test.system()?, test).max(1 + usize::from(test.faults.variants.iter().any(has_links)));
-    let seed = mix_seed(test.seed, "nemesis");
+        targets(plan.system()?, plan).max(1 + usize::from(plan.faults.variants.iter().any(has_links)));
+    let seed = mix_seed(plan.seed, "nemesis");
     let within = |limit_ms: u64| {
         Schedule::generate_mixed(
             seed,
-            &test.faults.kinds,
+            &plan.faults.kinds,
             limit_ms - added_ms,
             &intervals,
             nodes,
@@ -240,27 +240,27 @@ fn with_fixed_times(test: &Test, scale: &TimeScale) -> Result<Generated> {
     let mut schedule = within(limit_ms)?;
     // A round trip upgrades and downgrades each node.
     let round_trip = FaultSpec::upgrade(UpgradeVariant::RoundTrip);
-    let upgrades = if test.faults.variants.contains(&round_trip) {
+    let upgrades = if plan.faults.variants.contains(&round_trip) {
         2 * nodes
     } else {
         0
     };
     let is_complete = |schedule: &Schedule| {
         let round_trips = schedule.events.iter().filter(|it| it.variant == round_trip);
-        schedule.kinds() == test.faults.kinds && round_trips.count() >= upgrades
+        schedule.kinds() == plan.faults.kinds && round_trips.count() >= upgrades
     };
     while time_limit.is_none() && limit_ms < DERIVED_MAX_MS && !is_complete(&schedule) {
         limit_ms += limit_ms / 4;
         schedule = within(limit_ms)?;
     }
-    name_actions(&mut schedule, test.system()?)?;
-    if test.options.timing.unwrap_or_default() == Timing::Targeted {
+    name_actions(&mut schedule, plan.system()?)?;
+    if plan.options.timing.unwrap_or_default() == Timing::Targeted {
         schedule.target(seed, nodes);
     }
-    assign_variants(test, &mut schedule)?;
+    assign_variants(plan, &mut schedule)?;
     lengthen_one(&mut schedule, added_ms);
     time_scale::stretch(&mut schedule, factor);
-    if test.options.fault_time.is_none() && scale.awaits_failover(&schedule) {
+    if plan.options.fault_time.is_none() && scale.awaits_failover(&schedule) {
         schedule.failover_wait_ms = Some(scale.failover_wait_ms(time_limit));
     }
     let end_ms = schedule.events.iter().map(|fault| fault.stop_ms + TAIL_MS).max();
@@ -274,14 +274,14 @@ fn with_fixed_times(test: &Test, scale: &TimeScale) -> Result<Generated> {
 
 /// How much longer one fault lasts in a load of `limit_ms`. Without a failover, nothing shows the time scale of an external system,
 /// and the default faults end before most of its timeouts.
-fn long_fault_ms(test: &Test, scale: &TimeScale, limit_ms: u64) -> Result<u64> {
+fn long_fault_ms(plan: &Plan, scale: &TimeScale, limit_ms: u64) -> Result<u64> {
     let is_unknown = scale.failover == Failover::Never
         && scale.failover_time.is_none()
-        && test.options.fault_time.is_none();
-    let is_server = !test.system()?.is_bundled() && test.maelstrom().is_none();
+        && plan.options.fault_time.is_none();
+    let is_server = !plan.system()?.is_bundled() && plan.maelstrom().is_none();
     let has_kind = LONG_FAULT_KINDS
         .iter()
-        .any(|kind| test.faults.kinds.contains(kind));
+        .any(|kind| plan.faults.kinds.contains(kind));
     Ok(
         match is_unknown && is_server && has_kind && limit_ms >= LONG_FAULT_RUN_MIN_MS {
             true => LONG_FAULT_MAX_MS.min(limit_ms / 5 * 2),
@@ -294,9 +294,9 @@ fn long_fault_ms(test: &Test, scale: &TimeScale, limit_ms: u64) -> Result<u64> {
 ///
 /// # Errors
 /// As [`TimeScale::of`].
-pub fn has_long_fault(test: &Test) -> Result<bool> {
-    Ok(test.options.schedule.is_none()
-        && long_fault_ms(test, &TimeScale::of(test)?, test.load.time_limit.as_millis())? > 0)
+pub fn has_long_fault(plan: &Plan) -> Result<bool> {
+    Ok(plan.options.schedule.is_none()
+        && long_fault_ms(plan, &TimeScale::of(plan)?, plan.load.time_limit.as_millis())? > 0)
 }
 
 /// Lengthens the first fault of the preferred type, with those that are active at its start, and postpones the later ones.
@@ -318,10 +318,10 @@ fn lengthen_one(schedule: &mut Schedule, added_ms: u64) {
 
 /// The number of nodes that faults are generated for: only the voters, so that systems with and without observers get the same
 /// faults. The standbys of a database count too, because its primary can be partitioned only from them. So do the groups of a system file.
-pub(super) fn targets(system: &TestedSystem, test: &Test) -> usize {
+pub(super) fn targets(system: &TestedSystem, plan: &Plan) -> usize {
     match system.properties().driver.has_isolation_levels() {
-        true => test.cluster.nodes.len(),
-        false => test.cluster.nodes.len() - test.requested_observers(),
+        true => plan.cluster.nodes.len(),
+        false => plan.cluster.nodes.len() - plan.requested_observers(),
     }
 }
 
@@ -331,28 +331,28 @@ mod tests {
     use crate::config::configure;
     use crate::config::registry::Registry;
 
-    fn test(options: &str) -> Test {
+    fn plan(options: &str) -> Plan {
         let line = format!("splitbrain run --nemesis partition,kill,pause --timing scheduled {options}");
-        configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap()
+        configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
     fn a_slow_system_gets_faults_that_outlast_its_failover() {
         for seed in 0..50 {
-            let test = test(&format!("--failover-time 10s --seed {seed}"));
-            let faults = &test.faults.schedule.events;
+            let plan = plan(&format!("--failover-time 10s --seed {seed}"));
+            let faults = &plan.faults.schedule.events;
             assert!(faults[0].removes_leader() && faults[0].duration() > Duration::from_secs(20));
             assert_eq!(
-                test.faults.schedule.kinds(),
+                plan.faults.schedule.kinds(),
                 [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause]
             );
             assert!(
                 faults
                     .iter()
-                    .all(|fault| fault.stop_ms < test.load.time_limit.as_millis())
+                    .all(|fault| fault.stop_ms < plan.load.time_limit.as_millis())
             );
-            assert!(test.load.time_limit <= Span::seconds(125) && !test.command.contains("--time-limit"));
-            assert_eq!(drawn(&test).unwrap(), test.faults.schedule);
+            assert!(plan.load.time_limit <= Span::seconds(125) && !plan.command.contains("--time-limit"));
+            assert_eq!(drawn(&plan).unwrap(), plan.faults.schedule);
         }
     }
 
@@ -367,8 +367,8 @@ mod tests {
             ("--system gossip", 0..4),
         ] {
             for seed in 0..10 {
-                let test = test(&format!("{options} --seed {seed}"));
-                let longest = test
+                let plan = plan(&format!("{options} --seed {seed}"));
+                let longest = plan
                     .faults
                     .schedule
                     .events
@@ -377,31 +377,31 @@ mod tests {
                     .max()
                     .unwrap();
                 assert!(seconds.contains(&longest.as_secs()), "{options}: {longest:?}");
-                assert!(test.faults.schedule.end_ms() < test.load.time_limit.as_millis());
-                assert_eq!(test.faults.schedule.validate(test.cluster.nodes.len()), Ok(()));
-                assert_eq!(drawn(&test).unwrap(), test.faults.schedule);
+                assert!(plan.faults.schedule.end_ms() < plan.load.time_limit.as_millis());
+                assert_eq!(plan.faults.schedule.validate(plan.cluster.nodes.len()), Ok(()));
+                assert_eq!(drawn(&plan).unwrap(), plan.faults.schedule);
             }
         }
     }
 
     #[test]
     fn the_default_time_limit_allows_a_round_trip() {
-        let test = test(
+        let plan = plan(
             "--system etcd --nodes 5 --nemesis upgrade:round-trip --upgrade-to binary=/bin/sh --failover-time 3s",
         );
-        let last = test.faults.schedule.events.last().unwrap();
-        let upgrades = test
+        let last = plan.faults.schedule.events.last().unwrap();
+        let upgrades = plan
             .faults
             .schedule
             .events
             .iter()
             .filter(|it| it.variant.kind() == FaultKind::Upgrade);
-        assert!(upgrades.count() >= 10 && last.stop_ms < test.load.time_limit.as_millis());
+        assert!(upgrades.count() >= 10 && last.stop_ms < plan.load.time_limit.as_millis());
     }
 
     #[test]
     fn explicit_options_keep_their_meaning() {
-        let limited = test("--failover-time 10s --time-limit 40s --seed 1");
+        let limited = plan("--failover-time 10s --time-limit 40s --seed 1");
         assert_eq!(limited.load.time_limit, Span::seconds(40));
         assert!(
             limited
@@ -412,10 +412,10 @@ mod tests {
                 .all(|fault| fault.stop_ms < 40_000)
         );
         assert_eq!(limited.faults.schedule.failover_wait_ms, Some(20_000));
-        let timed = test("--failover-time 10s --fault-time 1s --seed 1");
+        let timed = plan("--failover-time 10s --fault-time 1s --seed 1");
         assert_eq!(
             timed.faults.schedule,
-            test("--fault-time 1s --seed 1").faults.schedule
+            plan("--fault-time 1s --seed 1").faults.schedule
         );
         assert_eq!(timed.faults.schedule.failover_wait_ms, None);
     }
@@ -424,8 +424,8 @@ mod tests {
     fn a_two_day_schedule_is_valid() {
         let line =
             "splitbrain run --nemesis partition,kill,pause --time-limit 48h --timing targeted --seed 1";
-        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
-        assert!(test.faults.schedule.events.len() > 50_000);
-        assert_eq!(test.faults.schedule.validate(5), Ok(()));
+        let plan = configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
+        assert!(plan.faults.schedule.events.len() > 50_000);
+        assert_eq!(plan.faults.schedule.validate(5), Ok(()));
     }
 }

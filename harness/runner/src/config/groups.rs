@@ -11,7 +11,7 @@ use splitbrain_reports::results::{GroupRecord, NemesisEvent};
 use splitbrain_systems::{GroupPlan, Site, SystemSpec};
 
 use super::fault_names::ChosenFaults;
-use super::test_file::Test;
+use super::plan::Plan;
 use super::time_scale::TimeScale;
 use crate::failure::{Failure, Result};
 use crate::names;
@@ -21,7 +21,7 @@ use splitbrain_nemesis::schedule::Name;
 /// Pairs of groups, by their positions.
 type Links = BTreeSet<(usize, usize)>;
 
-impl Test {
+impl Plan {
     /// Each group with its nodes, including the exempt ones. The first has the nodes with clients.
     #[must_use]
     pub fn node_groups(&self) -> Vec<NodeGroup> {
@@ -79,11 +79,11 @@ impl Test {
     /// # Errors
     /// [`Failure::Usage`] if a fault is impossible in this cluster.
     pub fn first_pass(&self, faults: &ChosenFaults, seed: u64, observed: &[GroupRecord]) -> Result<Schedule> {
-        let mut test = self.clone();
-        let parts = test.draft();
+        let mut plan = self.clone();
+        let parts = plan.draft();
         (parts.faults.kinds, parts.faults.variants, parts.seed) =
             (faults.kinds.clone(), faults.variants.clone(), seed);
-        requested_variants(&test)?;
+        requested_variants(&plan)?;
         let links = observed
             .iter()
             .flat_map(|group| group.peers.iter().map(|peer| (group.name.clone(), peer.clone())));
@@ -91,7 +91,7 @@ impl Test {
             links: Some(links.collect()),
             completed: Vec::new(),
         });
-        super::sequence::schedule(&test, &TimeScale::of(self)?, (None, 0), traffic.as_ref())
+        super::sequence::schedule(&plan, &TimeScale::of(self)?, (None, 0), traffic.as_ref())
             .map(Schedule::without_waits)
     }
 
@@ -103,12 +103,13 @@ impl Test {
         let (mut groups, count) = (self.node_groups(), self.all_nodes().len());
         groups.retain(|group| group.nodes.first().is_some_and(|node| node.index() < count));
         groups[0].has_leader = self.system()?.properties().has_leader;
-        for plan in self.sample_groups()? {
-            let Some(group) = groups.iter_mut().find(|group| group.name == plan.name) else {
+        for rendered in self.sample_groups()? {
+            let Some(group) = groups.iter_mut().find(|group| group.name == rendered.name) else {
                 continue;
             };
-            group.has_leader |= driver(self, &plan, "/".as_ref())?.is_some_and(|(_, has_leader)| has_leader);
-            group.processes = plan.processes;
+            group.has_leader |=
+                driver(self, &rendered, "/".as_ref())?.is_some_and(|(_, has_leader)| has_leader);
+            group.processes = rendered.processes;
         }
         Ok(groups)
     }
@@ -195,15 +196,15 @@ pub(crate) fn node(id: &splitbrain_consensus::NodeId) -> Node {
 
 /// The driver of a group, if it has its own, and whether it reports a leader.
 pub(crate) fn driver(
-    test: &Test,
+    plan: &Plan,
     group: &GroupPlan,
     logs: &std::path::Path,
 ) -> Result<Option<(Configured, bool)>> {
-    let (Some(name), spec) = (group.driver(), test.spec()) else {
+    let (Some(name), spec) = (group.driver(), plan.spec()) else {
         return Ok(None);
     };
     let invalid = |error: &dyn std::fmt::Display| invalid_group(spec, &group.name, error);
-    let plain = names::find("driver", name, test.registry().drivers(), |driver| driver.name());
+    let plain = names::find("driver", name, plan.registry().drivers(), |driver| driver.name());
     let plain: &'static dyn Driver = *plain.map_err(|error| invalid(&error))?;
     group
         .configure(plain, logs)
@@ -220,10 +221,10 @@ fn invalid_group(spec: &SystemSpec, name: &str, error: &dyn std::fmt::Display) -
 ///
 /// # Errors
 /// [`Failure::Usage`] if one is impossible in its scope.
-pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultSpec>> {
-    let (groups, mut variants) = (test.fault_groups()?, Vec::new());
-    for request in Request::split(&test.faults.kinds, &test.faults.variants) {
-        if request.scope.is_some() && test.is_external() {
+pub(super) fn requested_variants(plan: &Plan) -> Result<Vec<FaultSpec>> {
+    let (groups, mut variants) = (plan.fault_groups()?, Vec::new());
+    for request in Request::split(&plan.faults.kinds, &plan.faults.variants) {
+        if request.scope.is_some() && plan.is_external() {
             return Err(Failure::Usage(NO_SCOPES.to_owned()));
         }
         // Without a scope, the leader is that of the first group. In a system without any leader, it is a random node.
@@ -247,14 +248,14 @@ pub(super) fn requested_variants(test: &Test) -> Result<Vec<FaultSpec>> {
 const NO_SCOPES: &str = "an existing cluster has only the faults of its file; omit the scope or the variant";
 
 /// Checks the scopes of a schedule, and the variants that erase data.
-pub(super) fn check_schedule(test: &Test, schedule: &Schedule) -> Result<()> {
-    let (groups, early_wipes) = (test.fault_groups()?, early_wipes(schedule));
+pub(super) fn check_schedule(plan: &Plan, schedule: &Schedule) -> Result<()> {
+    let (groups, early_wipes) = (plan.fault_groups()?, early_wipes(schedule));
     for (index, fault) in schedule.events.iter().enumerate() {
         let variant = fault.variant;
         let invalid = |problem: &str| {
             Failure::Usage(format!("fault {} ({variant}) is impossible: {problem}", fault.id))
         };
-        if test.is_external() && (variant.scope().is_some() || variant.erases_data()) {
+        if plan.is_external() && (variant.scope().is_some() || variant.erases_data()) {
             return Err(invalid(NO_SCOPES));
         }
         variant
@@ -310,12 +311,12 @@ fn early_wipes(schedule: &Schedule) -> Vec<usize> {
 
 /// Gives the faults of a schedule with fixed times the requested variants in turn, if any of their type has a scope or erases data.
 /// Such a schedule is generated for the types alone.
-pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()> {
+pub(super) fn assign_variants(plan: &Plan, schedule: &mut Schedule) -> Result<()> {
     let (requested, requests) = (
-        requested_variants(test)?,
-        Request::split(&test.faults.kinds, &test.faults.variants),
+        requested_variants(plan)?,
+        Request::split(&plan.faults.kinds, &plan.faults.variants),
     );
-    for kind in test.faults.kinds.iter().filter(|kind| is_assigned(test, **kind)) {
+    for kind in plan.faults.kinds.iter().filter(|kind| is_assigned(plan, **kind)) {
         let is_whole = |it: &Request| {
             it.scope.is_none() && it.kinds.contains(kind) && it.variants.iter().all(|it| it.kind() != *kind)
         };
@@ -326,7 +327,7 @@ pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()
             .map(Some);
         let mut turns = Vec::from_iter(named.chain(requests.iter().any(is_whole).then_some(None)));
         // A short run has few faults, so each seed begins with another variant.
-        let first = (test.seed % turns.len() as u64) as usize;
+        let first = (plan.seed % turns.len() as u64) as usize;
         turns.rotate_left(first);
         let faults = schedule.events.iter_mut().filter(|it| it.variant.kind() == *kind);
         for (fault, variant) in faults.zip(turns.iter().cycle()) {
@@ -347,7 +348,7 @@ pub(super) fn assign_variants(test: &Test, schedule: &mut Schedule) -> Result<()
 }
 
 /// Whether [`assign_variants`] determines the variants of this type.
-pub(super) fn is_assigned(test: &Test, kind: splitbrain_nemesis::schedule::FaultKind) -> bool {
-    let mut variants = test.faults.variants.iter().filter(|it| it.kind() == kind);
+pub(super) fn is_assigned(plan: &Plan, kind: splitbrain_nemesis::schedule::FaultKind) -> bool {
+    let mut variants = plan.faults.variants.iter().filter(|it| it.kind() == kind);
     variants.any(|it| it.scope().is_some() || it.erases_data())
 }

@@ -7,7 +7,7 @@ use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::host_feature::HostFeature;
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::{Result, contradiction};
 use crate::units::Span;
 
@@ -93,7 +93,7 @@ impl CostScope {
     }
 }
 
-impl Test {
+impl Plan {
     /// Whether all packets between its nodes pass through a queue.
     pub(crate) fn delays_packets(&self) -> bool {
         self.options.latency.is_some() || self.options.read_cost.is_some()
@@ -133,20 +133,20 @@ impl Test {
 }
 
 /// Rejects the combinations in which these options cannot work.
-pub(super) fn check(test: &Test) -> Result<()> {
-    let needs_real_disks = test.system()?.properties().needs_real_disks;
-    Err(contradiction(match (test.options.latency, needs_real_disks) {
-        (Some(latency), _) if 2 * latency.0.0 >= test.load.op_timeout.0 => format!(
+pub(super) fn check(plan: &Plan) -> Result<()> {
+    let needs_real_disks = plan.system()?.properties().needs_real_disks;
+    Err(contradiction(match (plan.options.latency, needs_real_disks) {
+        (Some(latency), _) if 2 * latency.0.0 >= plan.load.op_timeout.0 => format!(
             "with --latency {latency}, a round trip between nodes does not fit into the op timeout of {}; raise --op-timeout",
-            test.load.op_timeout
+            plan.load.op_timeout
         ),
-        _ if test.options.read_cost.is_some() && (test.ops().is_some() || test.is_driverless()) => {
+        _ if plan.options.read_cost.is_some() && (plan.ops().is_some() || plan.is_driverless()) => {
             "--read-cost needs the workload register; select it, or omit the option".to_owned()
         }
-        (_, Some(reason)) if test.counts_syncs() => {
+        (_, Some(reason)) if plan.counts_syncs() => {
             format!(
                 "the syncs of {} cannot be counted: {reason}; use --read-cost=network",
-                test.system
+                plan.system
             )
         }
         _ => return Ok(()),
@@ -157,35 +157,33 @@ pub(super) fn check(test: &Test) -> Result<()> {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
-    fn test(options: &str) -> Result<Test> {
-        TestOptions::from_command(&format!("splitbrain run {options}"))
+    fn plan(options: &str) -> Result<Plan> {
+        Options::from_command(&format!("splitbrain run {options}"))
             .and_then(|options| configure(options, &Registry::default()))
     }
 
     #[test]
     fn a_plain_number_is_in_milliseconds() {
         for options in ["--latency 20", "--latency 20ms", "--latency 0.02s"] {
-            let first = test(&format!("{options} --read-cost")).unwrap();
-            let again = TestOptions::from_command(&first.command).unwrap();
+            let first = plan(&format!("{options} --read-cost")).unwrap();
+            let again = Options::from_command(&first.command).unwrap();
             assert_eq!(
                 (again.latency, again.read_cost),
                 (Some(Latency(Span::millis(20))), Some(CostScope::All))
             );
         }
         assert_eq!(
-            toml::from_str::<TestOptions>("latency = 5").unwrap().latency,
+            toml::from_str::<Options>("latency = 5").unwrap().latency,
             Some(Latency(Span::millis(5)))
         );
         assert_eq!(
-            toml::from_str::<TestOptions>("read-cost = true")
-                .unwrap()
-                .read_cost,
+            toml::from_str::<Options>("read-cost = true").unwrap().read_cost,
             Some(CostScope::All)
         );
-        assert_eq!(test("--latency 0").unwrap().options.latency, None);
+        assert_eq!(plan("--latency 0").unwrap().options.latency, None);
     }
 
     #[test]
@@ -194,7 +192,7 @@ mod tests {
             ("--latency 1s", "raise --op-timeout"),
             ("--read-cost --workload log", "workload register"),
         ] {
-            let message = test(options).unwrap_err().to_string();
+            let message = plan(options).unwrap_err().to_string();
             assert!(message.contains(fix), "{message}");
         }
     }

@@ -68,13 +68,13 @@ pub fn one_level(
 #[cfg(test)]
 mod tests {
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
     fn modes(line: &str) -> Result<Vec<String>, String> {
-        let options = TestOptions::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();
-        let test = configure(options, &Registry::default()).map_err(|failure| failure.to_string())?;
-        Ok(test.read_mode_names())
+        let options = Options::from_command(&format!("splitbrain run --nemesis none {line}")).unwrap();
+        let plan = configure(options, &Registry::default()).map_err(|failure| failure.to_string())?;
+        Ok(plan.read_mode_names())
     }
 
     #[test]

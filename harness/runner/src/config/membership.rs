@@ -4,7 +4,7 @@ use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
 use splitbrain_systems::{MembershipChanges, System};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::{Result, contradiction};
 use splitbrain_systems::TestedSystem;
 
@@ -47,10 +47,10 @@ pub(super) fn check(system: &TestedSystem, schedule: &Schedule, voters: u16, obs
 }
 
 /// Records which clients use the spare node.
-pub(super) fn place_clients(test: &mut Test) {
-    if !test.has_idle_spare() || test.is_driverless() {
+pub(super) fn place_clients(plan: &mut Plan) {
+    if !plan.has_idle_spare() || plan.is_driverless() {
         return;
     }
-    let places = test.placements();
-    test.draft().load.threads = Test::name_threads(&places, &test.all_nodes(), &test.read_modes);
+    let places = plan.placements();
+    plan.draft().load.threads = Plan::name_threads(&places, &plan.all_nodes(), &plan.read_modes);
 }

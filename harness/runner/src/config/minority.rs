@@ -7,19 +7,19 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 
 use super::catalog;
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::{Result, contradiction};
 use crate::workload::mix_seed;
 
 /// The number of replicas that the driver creates, if there are more voters than that.
-pub(crate) fn partial_replicas(test: &Test) -> Option<usize> {
+pub(crate) fn partial_replicas(plan: &Plan) -> Option<usize> {
     // Most drivers have no such setting, and need no plan for the options of this test.
-    test.system().ok()?.properties().driver.replicas()?;
-    let file = test.spec();
-    let driver = test.registry().driver(file).ok()?;
-    let plan = test.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
-    let voters = test.layout().voters;
-    plan.driver.replicas().filter(|replicas| *replicas < voters)
+    plan.system().ok()?.properties().driver.replicas()?;
+    let file = plan.spec();
+    let driver = plan.registry().driver(file).ok()?;
+    let rendered = plan.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
+    let voters = plan.layout().voters;
+    rendered.driver.replicas().filter(|replicas| *replicas < voters)
 }
 
 /// The nodes whose files may be corrupted: those that the schedule names, or else one voter that the seed selects. It is empty
@@ -27,16 +27,16 @@ pub(crate) fn partial_replicas(test: &Test) -> Option<usize> {
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if they would not be a minority, or a file pattern is invalid.
-pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
+pub(crate) fn corruptible_nodes(plan: &Plan) -> Result<BTreeSet<Node>> {
     let faults = || {
-        test.faults
+        plan.faults
             .schedule
             .events
             .iter()
             .filter(|it| it.variant.corrupts_minority())
     };
     // A schedule can be generated again during the run, with other requested variants.
-    let requested = test
+    let requested = plan
         .faults
         .variants
         .iter()
@@ -55,19 +55,19 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
             "the file pattern of `{invalid}` can match nothing; give a name such as *.log, or a path relative to the data directory"
         )));
     }
-    let voters = test.layout().voters;
+    let voters = plan.layout().voters;
     let size_max = voters.saturating_sub(1) / 2;
     if size_max == 0 {
         return Err(contradiction(format!(
             "{variant} needs a minority, and so at least 3 voting nodes; raise --nodes"
         )));
     }
-    if test.faults.kinds.contains(&FaultKind::Membership) {
+    if plan.faults.kinds.contains(&FaultKind::Membership) {
         return Err(contradiction(format!(
             "membership changes could turn the nodes of {variant} into a majority; omit one of these faults"
         )));
     }
-    if test.options.availability.is_some() {
+    if plan.options.availability.is_some() {
         return Err(contradiction(format!(
             "under {variant}, a node may stop serving for good; omit --availability"
         )));
@@ -80,7 +80,7 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
         )));
     }
     let corrupted = named.len().max(1);
-    if let Some(replicas) = partial_replicas(test).filter(|replicas| 2 * corrupted >= *replicas) {
+    if let Some(replicas) = partial_replicas(plan).filter(|replicas| 2 * corrupted >= *replicas) {
         return Err(contradiction(format!(
             "{variant} could corrupt {corrupted} of {replicas} replicas, which is not a minority; raise `replicas` in [client], or corrupt fewer nodes"
         )));
@@ -90,7 +90,7 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
     }
     // Two nodes can be a quorum of data that has fewer replicas than the cluster has nodes.
     let mut nodes = Node::range(voters as u16);
-    nodes.sort_by_key(|node| mix_seed(test.seed, &format!("minority {}", node.0)));
+    nodes.sort_by_key(|node| mix_seed(plan.seed, &format!("minority {}", node.0)));
     Ok(nodes.into_iter().take(1).collect())
 }
 
@@ -98,14 +98,14 @@ pub(crate) fn corruptible_nodes(test: &Test) -> Result<BTreeSet<Node>> {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
     const FLIP: &str = "--nemesis corrupt-file:minority-bit-flip";
 
     fn nodes(options: &str) -> Result<BTreeSet<Node>> {
         corruptible_nodes(&configure(
-            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+            Options::from_command(&format!("splitbrain run {options}")).unwrap(),
             &Registry::default(),
         )?)
     }

@@ -1,4 +1,4 @@
-//! The first phase of a run: options, names and files are resolved into a [`test_file::Test`].
+//! The first phase of a run: options, names and files are resolved into a [`plan::Plan`].
 
 mod actions;
 pub mod availability;
@@ -28,6 +28,7 @@ pub mod options;
 mod own_workload;
 mod pinned;
 mod placement;
+pub mod plan;
 pub(crate) mod profile;
 mod read_modes;
 pub(crate) mod referenced_files;
@@ -41,7 +42,6 @@ mod speed;
 mod stop;
 mod stored_plan;
 pub(crate) mod suite;
-pub mod test_file;
 pub mod time_scale;
 mod unused;
 pub(crate) mod upgrade;

@@ -6,7 +6,7 @@ use splitbrain_nemesis::schedule::Selector;
 use splitbrain_systems::Site;
 
 use super::catalog;
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::Failure;
 
 /// The names of each node. A node's own name, such as `n1`, always takes precedence, because recorded schedules use it.
@@ -22,26 +22,26 @@ pub(super) struct NodeNames {
 
 impl NodeNames {
     /// The names in the cluster of a test. Errors in the containers of its file are reported elsewhere.
-    pub(super) fn of(test: &Test) -> Result<Self, Failure> {
-        let with_faults = test.cluster.nodes.len();
-        let plan = || {
-            let file = Some(test.spec()).filter(|file| file.has_containers())?;
-            let (options, prefix) = (Vec::from_iter(test.settings.clone()), file.package_directory());
+    pub(super) fn of(plan: &Plan) -> Result<Self, Failure> {
+        let with_faults = plan.cluster.nodes.len();
+        let rendered = || {
+            let file = Some(plan.spec()).filter(|file| file.has_containers())?;
+            let (options, prefix) = (Vec::from_iter(plan.settings.clone()), file.package_directory());
             let site = Site::sample(
                 with_faults as u16 - file.group_nodes(true),
                 &options,
                 prefix.as_deref(),
             );
-            file.plan(test.registry().driver(file).ok()?, &site, 0, 0).ok()
+            file.plan(plan.registry().driver(file).ok()?, &site, 0, 0).ok()
         };
-        let nodes = plan().map(|plan| plan.nodes).unwrap_or_default();
+        let nodes = rendered().map(|rendered| rendered.nodes).unwrap_or_default();
         let names = nodes
             .iter()
             .map(|node| node.names(&nodes).into_iter().map(str::to_owned).collect());
         Ok(Self {
             by_node: names.collect(),
-            groups: test.node_groups(),
-            fault_groups: test.fault_groups()?,
+            groups: plan.node_groups(),
+            fault_groups: plan.fault_groups()?,
             with_faults,
         })
     }

@@ -22,7 +22,7 @@ use crate::workload::{KeyDistribution, Spacing, Weights};
 /// The options of a run. `None` and an empty list mean that an option is not set.
 #[derive(Args, Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
-pub struct TestOptions {
+pub struct Options {
     /// System to test: a name from `list systems`, or a system file [default: raft]
     #[arg(
         long,
@@ -491,7 +491,7 @@ pub struct ShownLogs {
     pub received: bool,
 }
 
-impl TestOptions {
+impl Options {
     /// The options in a TOML file.
     ///
     /// # Errors
@@ -631,15 +631,15 @@ mod tests {
 
     use super::*;
 
-    fn file(text: &str) -> Result<TestOptions> {
+    fn file(text: &str) -> Result<Options> {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         file.write_all(text.as_bytes()).unwrap();
-        TestOptions::from_file(file.path())
+        Options::from_file(file.path())
     }
 
     #[test]
     fn help_tells_the_defaults() {
-        let mut command = TestOptions::augment_args(Command::new("run")).term_width(300);
+        let mut command = Options::augment_args(Command::new("run")).term_width(300);
         let help = command.render_help().to_string();
         let intervals = Intervals::for_time_limit(30_000);
         let (mix, others) = (crate::workload::Mix::default(), crate::workload::ops::mix());
@@ -668,10 +668,10 @@ mod tests {
     #[test]
     fn a_file_fills_what_flags_leave_open() {
         let lower = file("system = \"raft\"\nnodes = 3\nnemesis = [\"kill\"]\ntime-limit = \"5s\"").unwrap();
-        let flags = TestOptions {
+        let flags = Options {
             nodes: Some(5),
             nemesis: vec!["pause".into()],
-            ..TestOptions::default()
+            ..Options::default()
         };
         let merged = flags.or(lower);
         assert_eq!(merged.nodes, Some(5));
@@ -707,7 +707,7 @@ mod tests {
 
     #[test]
     fn a_missing_file_is_refused_by_name() {
-        let message = TestOptions::from_file(Path::new("nowhere.toml"))
+        let message = Options::from_file(Path::new("nowhere.toml"))
             .unwrap_err()
             .to_string();
         assert!(message.contains("nowhere.toml"), "{message}");

@@ -3,12 +3,12 @@
 use splitbrain_systems::{Site, SystemSpec};
 
 use super::catalog;
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::config::registry::Registry;
 use crate::failure::{Failure, Result};
 use crate::user_workload::Program;
 
-impl Test {
+impl Plan {
     /// Whether its system file defines its workload.
     pub(crate) fn has_own_workload(&self) -> bool {
         self.spec().has_workload()
@@ -33,19 +33,19 @@ impl Test {
     /// The same test, with the program of its workload if it has one. This executes the program, so it is only for a run
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {
-        let mut test = self.clone();
+        let mut plan = self.clone();
         let Some(file) = Some(self.spec()).filter(|_| self.has_own_workload()) else {
-            return Ok(test);
+            return Ok(plan);
         };
         let driver = self.system()?.plain_driver();
-        let plan = self.at_sample_site(|site| file.plan(driver, &site, 0, 0));
-        let task = plan.and_then(|plan| file.workload_task(&plan.hosts.0[0]));
+        let rendered = self.at_sample_site(|site| file.plan(driver, &site, 0, 0));
+        let task = rendered.and_then(|rendered| file.workload_task(&rendered.hosts.0[0]));
         if let Some(task) = task.map_err(|error| Failure::Usage(file.explain(&error)))? {
             let program = Program::load(&self.load.workload, task, file.folder.clone())?;
-            test.draft().load.workload_reads.clone_from(&program.reads);
-            let resolved = &mut test.draft().resolved;
+            plan.draft().load.workload_reads.clone_from(&program.reads);
+            let resolved = &mut plan.draft().resolved;
             (resolved.workload, resolved.program) = (program.workload().into(), Some(program));
         }
-        Ok(test)
+        Ok(plan)
     }
 }

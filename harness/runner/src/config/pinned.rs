@@ -3,52 +3,52 @@
 use std::path::Path;
 
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, OP_TIMEOUT_DEFAULT, STORE_DEFAULT, default_name};
-use super::options::TestOptions;
+use super::options::Options;
+use super::plan::Plan;
 use super::suite::SUITE;
-use super::test_file::Test;
 use super::usual_op_timeout;
 use crate::failure::Result;
 use crate::units::Concurrency;
 use crate::units::Timing;
 
 /// The options that give `test` again. A value that is always the default is omitted, so that equal runs have equal commands.
-pub(super) fn options(test: &Test) -> Result<TestOptions> {
-    let (given, load, secrets) = (test.options.clone(), &test.load, test.secrets());
-    let overridden = test.read_modes.iter().find(|mode| mode.claim_overridden);
-    let claimed = overridden.or(test.read_modes.first().filter(|_| test.exceeds_assumptions()));
+pub(super) fn options(plan: &Plan) -> Result<Options> {
+    let (given, load, secrets) = (plan.options.clone(), &plan.load, plan.secrets());
+    let overridden = plan.read_modes.iter().find(|mode| mode.claim_overridden);
+    let claimed = overridden.or(plan.read_modes.first().filter(|_| plan.exceeds_assumptions()));
     let setting = |(name, value): (&String, &String)| format!("{name}={}", secrets.masked_option(value));
     let has_own_faults = given.control.is_some() || given.schedule.is_some();
-    let workload = if test.is_driverless() {
+    let workload = if plan.is_driverless() {
         SUITE
     } else {
         &load.workload
     };
-    let has_usual_timeout = [OP_TIMEOUT_DEFAULT, usual_op_timeout(test.system()?)?] == [load.op_timeout; 2];
-    let options = TestOptions {
-        system: Some(test.spec().reference()),
-        mutant: test
+    let has_usual_timeout = [OP_TIMEOUT_DEFAULT, usual_op_timeout(plan.system()?)?] == [load.op_timeout; 2];
+    let options = Options {
+        system: Some(plan.spec().reference()),
+        mutant: plan
             .mutant
             .as_ref()
-            .map(|mutant| format!("{}/{mutant}", test.system)),
-        option: test.settings.iter().map(setting).collect(),
-        nodes: Some(test.layout().voters as u16),
+            .map(|mutant| format!("{}/{mutant}", plan.system)),
+        option: plan.settings.iter().map(setting).collect(),
+        nodes: Some(plan.layout().voters as u16),
         observers: given.observers.filter(|count| *count > 0),
         consistency: claimed.map(|mode| mode.full_claim()),
         op_timeout: (!has_usual_timeout).then_some(load.op_timeout),
         nemesis: if has_own_faults {
             Vec::new()
         } else {
-            test.fault_names()
+            plan.fault_names()
         },
         timing: given
             .timing
-            .filter(|it| *it != Timing::default() || !test.has_own_timing()),
-        upgrade_to: test.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it)),
+            .filter(|it| *it != Timing::default() || !plan.has_own_timing()),
+        upgrade_to: plan.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it)),
         time_limit: (!load.has_derived_time_limit).then_some(load.time_limit),
-        speed: Some(test.speed).filter(|it| !it.is_real()),
+        speed: Some(plan.speed).filter(|it| !it.is_real()),
         stop_on_violation: given
             .stop_on_violation
-            .filter(|stops| *stops || test.is_decided_by_a_violation()),
+            .filter(|stops| *stops || plan.is_decided_by_a_violation()),
         writes_avoid_faults: given.writes_avoid_faults.filter(|it| *it),
         check_time_limit: given
             .check_time_limit
@@ -56,28 +56,28 @@ pub(super) fn options(test: &Test) -> Result<TestOptions> {
         name: given
             .name
             .clone()
-            .filter(|it| *it != default_name(&test.system, workload)),
+            .filter(|it| *it != default_name(&plan.system, workload)),
         store: given.store.clone().filter(|it| it != Path::new(STORE_DEFAULT)),
-        seed: Some(test.seed),
-        allow_external: given.allow_external && test.is_external(),
+        seed: Some(plan.seed),
+        allow_external: given.allow_external && plan.is_external(),
         ..given
     };
-    match test.is_driverless() {
+    match plan.is_driverless() {
         true => Ok(without_clients(options)),
-        false => with_clients(test, options),
+        false => with_clients(plan, options),
     }
 }
 
-fn with_clients(test: &Test, given: TestOptions) -> Result<TestOptions> {
-    let (load, default) = (&test.load, (test.workload()?.mix)());
+fn with_clients(plan: &Plan, given: Options) -> Result<Options> {
+    let (load, default) = (&plan.load, (plan.workload()?.mix)());
     let mix = &load.mix;
     // Any option for the keys replaces the default load, also with its default value.
-    let needs_key_option = test.has_unchanged_keys() && !load.has_default_keys;
-    Ok(TestOptions {
-        read_mode: if test.has_all_read_modes {
+    let needs_key_option = plan.has_unchanged_keys() && !load.has_default_keys;
+    Ok(Options {
+        read_mode: if plan.has_all_read_modes {
             Vec::new()
         } else {
-            test.read_mode_names()
+            plan.read_mode_names()
         },
         workload: Some(load.workload.clone()),
         concurrency: Some(Concurrency::Threads(load.concurrency)),
@@ -96,8 +96,8 @@ fn with_clients(test: &Test, given: TestOptions) -> Result<TestOptions> {
 }
 
 /// A run without a driver has no clients to configure.
-fn without_clients(given: TestOptions) -> TestOptions {
-    TestOptions {
+fn without_clients(given: Options) -> Options {
+    Options {
         read_mode: Vec::new(),
         workload: None,
         concurrency: None,

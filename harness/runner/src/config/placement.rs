@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::test_file::{JudgedMode, Test, ThreadPlace};
+use super::plan::{JudgedMode, Plan, ThreadPlace};
 use crate::workload::{Layout, Placement};
 
-impl Test {
+impl Plan {
     /// The nodes and read modes among which the client threads are placed.
     #[must_use]
     pub fn layout(&self) -> Layout {

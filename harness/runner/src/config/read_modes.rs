@@ -62,7 +62,7 @@ pub fn voids_trust_in_clocks(system: &TestedSystem, nemesis: &[FaultKind], optio
         .any(|kind| kind.strikes_clocks() && (*kind != FaultKind::Drift || bound < DRIFT_PPM))
 }
 
-impl super::test_file::Test {
+impl super::plan::Plan {
     /// Whether its faults break an assumption of a checked claim. Only an explicit `--consistency` allows that.
     pub(super) fn exceeds_assumptions(&self) -> bool {
         let Ok(system) = self.system() else { return false };

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::options::TestOptions;
+use super::options::Options;
 use crate::output::is_unprintable;
 use std::path::{Path, PathBuf};
 
@@ -44,7 +44,7 @@ pub fn line(command: &str, arguments: &[(&'static str, String)]) -> String {
     line
 }
 
-impl TestOptions {
+impl Options {
     /// The flags of `run` that are set, each with its value. It omits those that do not shape the run, such as `--verbose`.
     #[must_use]
     pub fn arguments(&self) -> Vec<(&'static str, String)> {
@@ -172,9 +172,9 @@ fn shell_word(word: &str) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use crate::config::configure;
-    use crate::config::options::{TestOptions, parse_command};
+    use crate::config::options::{Options, parse_command};
+    use crate::config::plan::Plan;
     use crate::config::registry::Registry;
-    use crate::config::test_file::Test;
 
     #[test]
     fn words_that_a_shell_would_break_are_quoted() {
@@ -183,8 +183,8 @@ mod tests {
         assert_eq!(super::quoted("it's"), "\"it's\"");
     }
 
-    fn parse(line: &str) -> Test {
-        configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
+    fn parse(line: &str) -> Plan {
+        configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
@@ -208,10 +208,10 @@ mod tests {
             "splitbrain run --writers 2 --op-timeout 500ms --check-time-limit 5s --name mine",
         ];
         for line in lines {
-            let test = parse(line);
-            let mut again = parse(&test.command);
-            again.draft().started.clone_from(&test.started);
-            assert_eq!(again, test, "{line}");
+            let plan = parse(line);
+            let mut again = parse(&plan.command);
+            again.draft().started.clone_from(&plan.started);
+            assert_eq!(again, plan, "{line}");
         }
     }
 
@@ -233,25 +233,25 @@ mod tests {
             "a\nb\n\n",
             "\x1b]0;%s\\n'\x071\u{fffe}é",
         ] {
-            let test = configure(
-                TestOptions {
+            let plan = configure(
+                Options {
                     system: Some(file.display().to_string()),
                     option: vec![format!("a={value}"), "b=2".to_owned()],
                     store: Some("-store".into()),
-                    ..TestOptions::default()
+                    ..Options::default()
                 },
                 &Registry::default(),
             )
             .unwrap();
-            assert_eq!(crate::output::printable(&test.command), test.command);
-            let script = format!("printf '%s\\0' {}", test.command);
+            assert_eq!(crate::output::printable(&plan.command), plan.command);
+            let script = format!("printf '%s\\0' {}", plan.command);
             let shell = std::process::Command::new("sh").args(["-c", &script]).output();
             let words = String::from_utf8(shell.unwrap().stdout).unwrap();
-            let options: TestOptions = parse_command(words.split_terminator('\0')).unwrap();
+            let options: Options = parse_command(words.split_terminator('\0')).unwrap();
             let again = configure(options.with_literal_commas(), &Registry::default()).unwrap();
             assert_eq!(
                 (&again.settings, &again.store),
-                (&test.settings, &test.store),
+                (&plan.settings, &plan.store),
                 "{script}"
             );
         }

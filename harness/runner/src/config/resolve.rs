@@ -18,12 +18,12 @@ use super::claims;
 use super::clients::{concurrency, every_mode_is_read, mix, pace, rate_max, usual_op_timeout, usual_rate};
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name};
 use super::levels::one_level;
-use super::options::TestOptions;
+use super::options::Options;
+use super::plan::{FaultPlan, LoadPlan, Parts, Plan, Resolved, Topology, node_names};
 use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, without_trust_in_clocks};
 use super::rerun;
 use super::secrets::references;
 use super::suite::SUITE;
-use super::test_file::{FaultPlan, LoadPlan, Parts, Resolved, Test, Topology, node_names};
 use super::unused::hidden;
 use crate::config::registry::Registry;
 use crate::failure::{Failure, Result, contradiction};
@@ -38,7 +38,7 @@ use splitbrain_systems::TestedSystem;
 ///
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
-pub fn configure(mut options: TestOptions, registry: &Registry) -> Result<Test> {
+pub fn configure(mut options: Options, registry: &Registry) -> Result<Plan> {
     let system = registry.system(catalog::asked_for(
         options.system.as_deref(),
         options.mutant.as_deref(),
@@ -51,23 +51,23 @@ pub fn configure(mut options: TestOptions, registry: &Registry) -> Result<Test> 
         workload: registry.workload_of(&system, options.workload.as_deref())?,
         registry,
     };
-    let mut test = request.initial_test()?;
-    request.choose_faults(&mut test)?;
-    let modes = request.usable_read_modes(&test)?;
-    request.configure_system(&mut test)?;
-    request.choose_claims(&mut test, &modes)?;
-    request.configure_clients(&mut test)?;
-    request.complete_faults(&mut test)?;
-    test.draft().stops_when_decided = options.stop_on_violation.is_none() && test.is_decided_by_a_violation();
-    let pinned = super::pinned::options(&test)?;
-    (test.draft().command, test.draft().options) = (pinned.command(), pinned);
-    Ok(test)
+    let mut plan = request.initial_test()?;
+    request.choose_faults(&mut plan)?;
+    let modes = request.usable_read_modes(&plan)?;
+    request.configure_system(&mut plan)?;
+    request.choose_claims(&mut plan, &modes)?;
+    request.configure_clients(&mut plan)?;
+    request.complete_faults(&mut plan)?;
+    plan.draft().stops_when_decided = options.stop_on_violation.is_none() && plan.is_decided_by_a_violation();
+    let pinned = super::pinned::options(&plan)?;
+    (plan.draft().command, plan.draft().options) = (pinned.command(), pinned);
+    Ok(plan)
 }
 
 /// The options, with the system and the workload that they name.
 #[derive(Clone, Copy)]
 struct Request<'a> {
-    options: &'a TestOptions,
+    options: &'a Options,
     system: &'a TestedSystem,
     registry: &'a Registry,
     workload: &'static Workload,
@@ -75,7 +75,7 @@ struct Request<'a> {
 
 impl Request<'_> {
     /// The test with its nodes, and the settings that depend on no other.
-    fn initial_test(self) -> Result<Test> {
+    fn initial_test(self) -> Result<Plan> {
         let (options, system, spec) = (self.options.clone(), self.system, self.system.spec());
         let observers = options.observers.unwrap_or(0);
         let voters = options.nodes.unwrap_or(system.properties().default_size.voters);
@@ -102,7 +102,7 @@ impl Request<'_> {
                 return Err(contradiction(format!("the {what} is 0")));
             }
         }
-        Ok(Test::of(Parts {
+        Ok(Plan::of(Parts {
             splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
             name: plain_name(
                 "run",
@@ -161,58 +161,58 @@ impl Request<'_> {
         }))
     }
 
-    fn choose_faults(self, test: &mut Test) -> Result<()> {
+    fn choose_faults(self, plan: &mut Plan) -> Result<()> {
         let mut options = self.options.clone();
         // The groups are rendered with them.
-        test.draft().settings = system_options(self.system, &options.option)?;
-        test.find_secrets();
-        (options.nemesis, test.draft().faults.unavailable) =
-            super::default_faults::expand(self.options, test)?;
-        for sentence in &test.faults.unavailable {
+        plan.draft().settings = system_options(self.system, &options.option)?;
+        plan.find_secrets();
+        (options.nemesis, plan.draft().faults.unavailable) =
+            super::default_faults::expand(self.options, plan)?;
+        for sentence in &plan.faults.unavailable {
             output::note_once(&format!("note: {sentence}"));
         }
-        let (chosen, schedule) = faults(&options, self.system, test)?;
+        let (chosen, schedule) = faults(&options, self.system, plan)?;
         (
-            test.draft().faults.kinds,
-            test.draft().faults.variants,
-            test.draft().faults.schedule,
+            plan.draft().faults.kinds,
+            plan.draft().faults.variants,
+            plan.draft().faults.schedule,
         ) = (chosen.kinds, chosen.variants, schedule);
-        external::check_faults(self.system, &test.faults.kinds)?;
-        nodes_can_lie(self.system, &test.faults.kinds)
+        external::check_faults(self.system, &plan.faults.kinds)?;
+        nodes_can_lie(self.system, &plan.faults.kinds)
     }
 
     /// The requested read modes, or all whose claims apply to the workload and the faults.
-    fn usable_read_modes(self, test: &Test) -> Result<Vec<OfferedMode>> {
+    fn usable_read_modes(self, plan: &Plan) -> Result<Vec<OfferedMode>> {
         let Self { options, system, .. } = self;
         let are_named = !options.read_mode.is_empty();
         let mut modes = read_modes(
             system,
             &options.read_mode,
-            test.cluster.observers as u16,
-            test.registry(),
+            plan.cluster.observers as u16,
+            plan.registry(),
         )?;
         if !are_named {
             claims::keep_usable(system, &mut modes, self.workload);
         }
         modes = one_level(system, modes, are_named)?;
-        if options.consistency.is_none() && voids_trust_in_clocks(system, &test.faults.kinds, &options.option)
+        if options.consistency.is_none() && voids_trust_in_clocks(system, &plan.faults.kinds, &options.option)
         {
             modes = without_trust_in_clocks(modes, are_named)?;
         }
-        if options.consistency.is_none() && test.faults.kinds.contains(&FaultKind::Traitor) {
+        if options.consistency.is_none() && plan.faults.kinds.contains(&FaultKind::Traitor) {
             modes = without_trust_in_nodes(system, modes, are_named)?;
         }
         Ok(modes)
     }
 
     /// Sets the mutant and the options of the system, and prints the notes about them.
-    fn configure_system(self, test: &mut Test) -> Result<()> {
+    fn configure_system(self, plan: &mut Plan) -> Result<()> {
         let Self { options, system, .. } = self;
         let mut notes = super::unused::notes(options, self.workload, system.spec());
         if let Some(name) = &options.mutant {
             let mutant = self.registry.mutant(system, name)?;
             notes.extend(hidden(mutant, self.workload.name));
-            test.draft().mutant = Some(mutant.name.to_owned());
+            plan.draft().mutant = Some(mutant.name.to_owned());
         }
         for note in notes {
             output::note_once(&format!("note: {note}"));
@@ -223,7 +223,7 @@ impl Request<'_> {
             contradiction
         };
         for note in system
-            .check_cluster(test.layout().voters as u16, &test.settings)
+            .check_cluster(plan.layout().voters as u16, &plan.settings)
             .map_err(invalid)?
         {
             output::note(&format!("note: {note}"));
@@ -231,101 +231,101 @@ impl Request<'_> {
         Ok(())
     }
 
-    fn choose_claims(self, test: &mut Test, modes: &[OfferedMode]) -> Result<()> {
+    fn choose_claims(self, plan: &mut Plan, modes: &[OfferedMode]) -> Result<()> {
         let (claim, are_named) = (
             self.options.consistency.as_deref(),
             !self.options.read_mode.is_empty(),
         );
-        test.draft().read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
-        test.draft().has_all_read_modes =
-            test.read_modes.len() == all_read_modes(self.system, test.cluster.observers as u16).count();
+        plan.draft().read_modes = claims::judged(self.system, self.workload, modes, are_named, claim)?;
+        plan.draft().has_all_read_modes =
+            plan.read_modes.len() == all_read_modes(self.system, plan.cluster.observers as u16).count();
         Ok(())
     }
 
-    fn configure_clients(self, test: &mut Test) -> Result<()> {
+    fn configure_clients(self, plan: &mut Plan) -> Result<()> {
         let Self {
             options,
             system,
             workload,
             ..
         } = self;
-        let (layout, time_limit) = (test.layout(), test.load.time_limit);
-        test.draft().load.mix = mix(options, system, workload)?;
-        test.draft().load.has_default_keys = workload.ops.is_none()
+        let (layout, time_limit) = (plan.layout(), plan.load.time_limit);
+        plan.draft().load.mix = mix(options, system, workload)?;
+        plan.draft().load.has_default_keys = workload.ops.is_none()
             && (options.keys, options.ops_per_key, options.key_distribution) == (None, None, None);
-        super::latency::check(test)?;
-        if test.options.writes_avoid_faults.unwrap_or_default() && workload.ops.is_some() {
+        super::latency::check(plan)?;
+        if plan.options.writes_avoid_faults.unwrap_or_default() && workload.ops.is_some() {
             return Err(contradiction(format!(
                 "--writes-avoid-faults applies only to the workload register, not to {}; omit it",
                 workload.name
             )));
         }
         // A third round of clients lets some move to the spare node, and leaves each node its writer and its reader.
-        let rounds_min = if test.has_clients_at_spare() { 3 } else { 0 };
+        let rounds_min = if plan.has_clients_at_spare() { 3 } else { 0 };
         let usual = system.properties().default_size.clients.max(rounds_min) * layout.pairs();
         // While a writer or a reader waits for its timeout, a second one keeps reaching that node. The rate bounds their cost.
-        let is_doubled = test.load.has_default_keys
-            && test.read_modes.len() == 1
+        let is_doubled = plan.load.has_default_keys
+            && plan.read_modes.len() == 1
             && !system.spec().sets_clients()
             && usual_rate(system, workload, None).is_some();
         let usual = if is_doubled {
             // A fault must catch a request to an application at the right step.
-            usual.max(if test.is_application() { 8 } else { 4 } * layout.pairs())
+            usual.max(if plan.is_application() { 8 } else { 4 } * layout.pairs())
         } else {
             usual
         };
-        test.draft().load.concurrency =
-            concurrency(options.concurrency, test.cluster.nodes.len() as u16, usual)?;
+        plan.draft().load.concurrency =
+            concurrency(options.concurrency, plan.cluster.nodes.len() as u16, usual)?;
         let rate = options.rate.or(usual_rate(system, workload, Some(time_limit)));
-        (test.draft().load.rate, test.draft().load.arrivals) = pace(rate, options.arrivals)?;
-        if test
+        (plan.draft().load.rate, plan.draft().load.arrivals) = pace(rate, options.arrivals)?;
+        if plan
             .options
             .flood_rate
-            .is_some_and(|flood| test.load.rate.is_none_or(|rate| f64::from(flood) < rate))
+            .is_some_and(|flood| plan.load.rate.is_none_or(|rate| f64::from(flood) < rate))
         {
             return Err(Failure::Usage(
                 "--flood-rate needs a lower --rate; give both".to_owned(),
             ));
         }
-        if let Some(max) = rate_max(workload, time_limit).filter(|max| test.load.rate > Some(*max)) {
+        if let Some(max) = rate_max(workload, time_limit).filter(|max| plan.load.rate > Some(*max)) {
             output::note_once(&format!(
                 "note: the set may grow too large to be read, which gives `unknown`; for a load of {time_limit}, use --rate {max} or less"
             ));
         }
-        let placements = test.load.mix.place(&layout, test.load.concurrency);
-        every_mode_is_read(&placements, test.load.mix.weights, &test.read_modes)?;
-        test.draft().load.threads = Test::name_threads(&placements, &test.cluster.nodes, &test.read_modes);
-        if test.is_driverless() {
+        let placements = plan.load.mix.place(&layout, plan.load.concurrency);
+        every_mode_is_read(&placements, plan.load.mix.weights, &plan.read_modes)?;
+        plan.draft().load.threads = Plan::name_threads(&placements, &plan.cluster.nodes, &plan.read_modes);
+        if plan.is_driverless() {
             (
-                test.draft().read_modes,
-                test.draft().load.threads,
-                test.draft().load.concurrency,
-                test.draft().load.rate,
+                plan.draft().read_modes,
+                plan.draft().load.threads,
+                plan.draft().load.concurrency,
+                plan.draft().load.rate,
             ) = (Vec::new(), Vec::new(), 0, None);
         }
         Ok(())
     }
 
     /// Generates the final schedule, and checks that the cluster allows it.
-    fn complete_faults(self, test: &mut Test) -> Result<()> {
-        disks_can_fail(self.system, test)?;
-        super::groups::requested_variants(test)?;
-        super::suite::Settings::of(test)?;
-        test.expected_exits()?;
-        external::complete(test)?;
-        test.draft().faults.is_paced =
-            self.options.timing.is_none() && !test.has_own_timing() && !test.faults.kinds.is_empty();
-        super::faults::complete(test)?;
-        super::groups::check_schedule(test, &test.faults.schedule)?;
-        super::upgrade::upgraded(test)?;
-        super::minority::corruptible_nodes(test)?;
+    fn complete_faults(self, plan: &mut Plan) -> Result<()> {
+        disks_can_fail(self.system, plan)?;
+        super::groups::requested_variants(plan)?;
+        super::suite::Settings::of(plan)?;
+        plan.expected_exits()?;
+        external::complete(plan)?;
+        plan.draft().faults.is_paced =
+            self.options.timing.is_none() && !plan.has_own_timing() && !plan.faults.kinds.is_empty();
+        super::faults::complete(plan)?;
+        super::groups::check_schedule(plan, &plan.faults.schedule)?;
+        super::upgrade::upgraded(plan)?;
+        super::minority::corruptible_nodes(plan)?;
         super::membership::check(
             self.system,
-            &test.faults.schedule,
-            test.layout().voters as u16,
-            test.cluster.observers as u16,
+            &plan.faults.schedule,
+            plan.layout().voters as u16,
+            plan.cluster.observers as u16,
         )?;
-        super::membership::place_clients(test);
+        super::membership::place_clients(plan);
         Ok(())
     }
 }
@@ -415,10 +415,10 @@ pub fn draw_seed() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
-    fn test(line: &str) -> Test {
-        configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
+    fn plan(line: &str) -> Plan {
+        configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]
@@ -430,7 +430,7 @@ mod tests {
             ("log --time-limit 8h", 1000.0),
         ] {
             assert_eq!(
-                test(&format!("splitbrain run --workload {options}")).load.rate,
+                plan(&format!("splitbrain run --workload {options}")).load.rate,
                 Some(rate)
             );
         }
@@ -440,19 +440,19 @@ mod tests {
     fn same_seed_same_schedule() {
         let line = "splitbrain run --nemesis partition,kill,pause --seed";
         assert_eq!(
-            test(&format!("{line} 5")).faults.schedule,
-            test(&format!("{line} 5")).faults.schedule
+            plan(&format!("{line} 5")).faults.schedule,
+            plan(&format!("{line} 5")).faults.schedule
         );
         assert_ne!(
-            test(&format!("{line} 5")).faults.schedule,
-            test(&format!("{line} 6")).faults.schedule
+            plan(&format!("{line} 5")).faults.schedule,
+            plan(&format!("{line} 6")).faults.schedule
         );
     }
 
     #[test]
     fn the_path_of_a_program_is_made_absolute() {
-        let test = test("splitbrain run --system etcd --option binary=Cargo.toml");
-        let program = test.program().unwrap();
+        let plan = plan("splitbrain run --system etcd --option binary=Cargo.toml");
+        let program = plan.program().unwrap();
         assert!(
             program.is_absolute() && program.is_file(),
             "{}",
@@ -462,8 +462,8 @@ mod tests {
 
     #[test]
     fn by_default_every_node_has_a_client_of_every_read_mode() {
-        let test = test("splitbrain run --nodes 5");
-        let mut pairs: Vec<_> = test
+        let plan = plan("splitbrain run --nodes 5");
+        let mut pairs: Vec<_> = plan
             .load
             .threads
             .iter()
@@ -471,7 +471,7 @@ mod tests {
             .collect();
         pairs.sort_unstable();
         pairs.dedup();
-        assert_eq!(pairs.len(), test.cluster.nodes.len() * test.read_modes.len());
+        assert_eq!(pairs.len(), plan.cluster.nodes.len() * plan.read_modes.len());
     }
 
     #[test]
@@ -483,20 +483,19 @@ mod tests {
                 "the mix has no reads",
             ),
         ] {
-            let failure =
-                configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap_err();
+            let failure = configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap_err();
             assert!(matches!(failure, Failure::Usage(_)));
             assert!(failure.to_string().contains(expected), "{failure}");
         }
         // Those that only read do so whatever the mix.
-        test("splitbrain run --mix write=1");
+        plan("splitbrain run --mix write=1");
     }
 
     #[test]
     fn a_mode_that_trusts_clocks_is_omitted_under_clock_faults() {
         let lease = |line: &str| {
-            configure(TestOptions::from_command(line).unwrap(), &Registry::default())
-                .map(|test| test.read_modes.iter().any(|mode| mode.name == "lease"))
+            configure(Options::from_command(line).unwrap(), &Registry::default())
+                .map(|plan| plan.read_modes.iter().any(|mode| mode.name == "lease"))
         };
         let run = "splitbrain run --nemesis";
         assert!(lease(&format!("{run} drift")).unwrap());
@@ -519,8 +518,8 @@ mod tests {
 
     #[test]
     fn a_claim_is_overridden_only_where_it_differs() {
-        let test = test("splitbrain run --read-mode log,leader-local --consistency linearizable");
-        let overridden: Vec<bool> = test.read_modes.iter().map(|mode| mode.claim_overridden).collect();
+        let plan = plan("splitbrain run --read-mode log,leader-local --consistency linearizable");
+        let overridden: Vec<bool> = plan.read_modes.iter().map(|mode| mode.claim_overridden).collect();
         assert_eq!(overridden, [false, true]);
     }
 
@@ -544,21 +543,21 @@ mod tests {
     fn a_test_survives_its_file() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("test.json");
-        let test = test("splitbrain run --nemesis partition --rate 10 --consistency linearizable");
-        std::fs::write(&path, test.to_json()).unwrap();
-        assert_eq!(Test::read(&path, &Registry::default()).unwrap(), test);
+        let plan = plan("splitbrain run --nemesis partition --rate 10 --consistency linearizable");
+        std::fs::write(&path, plan.to_json()).unwrap();
+        assert_eq!(Plan::read(&path, &Registry::default()).unwrap(), plan);
     }
 
     #[test]
     fn a_claim_per_connection_is_stored_with_its_read_mode() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("test.json");
-        let test = test("splitbrain run --system zab --read-mode local --consistency session-per-connection");
-        assert!(test.read_modes[0].per_connection);
-        let json: serde_json::Value = serde_json::from_str(&test.to_json()).unwrap();
+        let plan = plan("splitbrain run --system zab --read-mode local --consistency session-per-connection");
+        assert!(plan.read_modes[0].per_connection);
+        let json: serde_json::Value = serde_json::from_str(&plan.to_json()).unwrap();
         assert_eq!(json["read_modes"][0]["per_connection"], true);
-        std::fs::write(&path, test.to_json()).unwrap();
-        assert_eq!(Test::read(&path, &Registry::default()).unwrap(), test);
+        std::fs::write(&path, plan.to_json()).unwrap();
+        assert_eq!(Plan::read(&path, &Registry::default()).unwrap(), plan);
     }
 
     #[test]

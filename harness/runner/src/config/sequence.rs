@@ -10,7 +10,7 @@ use super::actions::name_actions;
 use super::defaults::TIME_LIMIT_DEFAULT;
 use super::faults::{Generated, LONG_FAULT_MAX_MS, TAIL_MS, targets};
 use super::groups::Traffic;
-use super::test_file::Test;
+use super::plan::Plan;
 use super::time_scale::{Failover, LONG_FAULT, TimeScale};
 use crate::failure::{Result, contradiction};
 use crate::units::{Span, Timing};
@@ -31,7 +31,7 @@ pub(crate) enum Omission {
     Unserved,
 }
 
-impl Test {
+impl Plan {
     /// Whether a schedule file or an option says when the faults occur.
     pub(crate) fn has_own_timing(&self) -> bool {
         self.options.schedule.is_some()
@@ -44,11 +44,11 @@ impl Test {
 }
 
 /// The default schedule. Without a `time_limit`, the load lasts until every type has occurred.
-pub(super) fn generate(test: &Test, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
-    let time_limit = test.options.time_limit;
+pub(super) fn generate(plan: &Plan, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
+    let time_limit = plan.options.time_limit;
     let limit_ms = time_limit.unwrap_or(TIME_LIMIT_DEFAULT).as_millis();
     let end_ms = limit_ms.saturating_sub(Intervals::for_time_limit(limit_ms).tail_ms);
-    let schedule = schedule(test, scale, (time_limit, end_ms), traffic)?;
+    let schedule = schedule(plan, scale, (time_limit, end_ms), traffic)?;
     let needed = Span::seconds((schedule.end_ms() + TAIL_MS / 2).div_ceil(1_000));
     Ok(Generated {
         schedule,
@@ -58,22 +58,22 @@ pub(super) fn generate(test: &Test, scale: &TimeScale, traffic: Option<&Traffic>
 
 /// Its first pass, and the further episodes that end by `end_ms`.
 pub(super) fn schedule(
-    test: &Test,
+    plan: &Plan,
     scale: &TimeScale,
     (time_limit, end_ms): (Option<Span>, u64),
     traffic: Option<&Traffic>,
 ) -> Result<Schedule> {
-    let system = test.system()?;
+    let system = plan.system()?;
     let [partition_ms, pause_ms] = long_faults(scale, time_limit).map(|time| Span(time).as_millis());
-    let count = targets(system, test);
-    let (groups, links) = test.covered_groups(traffic)?;
+    let count = targets(system, plan);
+    let (groups, links) = plan.covered_groups(traffic)?;
     let sequence = Sequence {
         groups,
         links,
-        kinds: test.faults.kinds.clone(),
-        variants: test.faults.variants.clone(),
+        kinds: plan.faults.kinds.clone(),
+        variants: plan.faults.variants.clone(),
         count,
-        nodes: lasting_nodes(test, count),
+        nodes: lasting_nodes(plan, count),
         has_leader: system.properties().has_leader,
         actions: system.properties().actions.len(),
         partition_ms,
@@ -81,7 +81,7 @@ pub(super) fn schedule(
         limit_ms: time_limit.map(Span::as_millis),
     };
     let mut schedule: Schedule =
-        (sequence.generate(mix_seed(test.seed, "nemesis"), end_ms)).map_err(contradiction)?;
+        (sequence.generate(mix_seed(plan.seed, "nemesis"), end_ms)).map_err(contradiction)?;
     name_actions(&mut schedule, system)?;
     // A replay of the stored schedule must see a failover too.
     if scale.awaits_failover(&schedule) {
@@ -108,13 +108,13 @@ fn long_faults(scale: &TimeScale, time_limit: Option<Span>) -> [Duration; 2] {
 }
 
 /// The nodes among the first `count` that cannot complete, and so can be named in advance.
-fn lasting_nodes(test: &Test, count: usize) -> Vec<Node> {
-    let mut processes = test.spec().processes.iter();
+fn lasting_nodes(plan: &Plan, count: usize) -> Vec<Node> {
+    let mut processes = plan.spec().processes.iter();
     let lasting = match processes.any(|process| process.may_exit || process.oneshot) {
-        true if test.is_driverless() => 0,
-        true => test.layout().voters,
+        true if plan.is_driverless() => 0,
+        true => plan.layout().voters,
         // Observers are numbered before the groups.
-        false if test.requested_observers() > 0 => test.layout().voters,
+        false if plan.requested_observers() > 0 => plan.layout().voters,
         false => count,
     };
     Node::range(u16::try_from(lasting).unwrap_or(u16::MAX))
@@ -123,13 +123,13 @@ fn lasting_nodes(test: &Test, count: usize) -> Vec<Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
     use crate::config::{configure, drawn};
 
-    fn test(options: &str) -> Test {
+    fn plan(options: &str) -> Plan {
         configure(
-            TestOptions::from_command(&format!("splitbrain run {options}")).unwrap(),
+            Options::from_command(&format!("splitbrain run {options}")).unwrap(),
             &Registry::default(),
         )
         .unwrap()
@@ -143,14 +143,14 @@ mod tests {
             "--nemesis kill,pause,power,partition,terminate,loss,delay --fault-overlap 1",
         ] {
             for seed in 0..20 {
-                let test = test(&format!("{options} --seed {seed}"));
+                let plan = plan(&format!("{options} --seed {seed}"));
                 assert_eq!(
-                    test.faults.schedule.kinds(),
-                    test.faults.kinds,
+                    plan.faults.schedule.kinds(),
+                    plan.faults.kinds,
                     "{options} --seed {seed}"
                 );
-                assert!(test.faults.schedule.end_ms() < test.load.time_limit.as_millis());
-                assert_eq!(drawn(&test).unwrap(), test.faults.schedule);
+                assert!(plan.faults.schedule.end_ms() < plan.load.time_limit.as_millis());
+                assert_eq!(drawn(&plan).unwrap(), plan.faults.schedule);
             }
         }
     }
@@ -166,7 +166,7 @@ mod tests {
             ("--fault-gap 1s", false),
         ] {
             assert_eq!(
-                test(&format!("--nemesis kill {options}")).faults.is_paced,
+                plan(&format!("--nemesis kill {options}")).faults.is_paced,
                 is_paced,
                 "{options}"
             );
@@ -175,8 +175,8 @@ mod tests {
 
     #[test]
     fn a_long_run_without_failovers_outlasts_a_replication_timeout() {
-        let test = test("--system postgresql --observers 2 --nemesis partition,pause --time-limit 3m");
-        assert_eq!(test.faults.schedule.events[0].duration(), Duration::from_secs(65));
-        assert!(test.faults.is_paced && test.faults.schedule.end_ms() < 180_000);
+        let plan = plan("--system postgresql --observers 2 --nemesis partition,pause --time-limit 3m");
+        assert_eq!(plan.faults.schedule.events[0].duration(), Duration::from_secs(65));
+        assert!(plan.faults.is_paced && plan.faults.schedule.end_ms() < 180_000);
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{Clocks, System};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::output;
 use splitbrain_systems::TestedSystem;
@@ -139,7 +139,7 @@ pub fn uses_virtual_clocks(system: &TestedSystem) -> bool {
     }
 }
 
-impl Test {
+impl Plan {
     /// Whether it has clock faults that virtual clocks inject.
     pub(crate) fn skews_virtual_clocks(&self) -> bool {
         let mut kinds = self

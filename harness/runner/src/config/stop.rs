@@ -1,11 +1,11 @@
 //! When a run stops at its first violation by default.
 
-use super::test_file::Test;
+use super::plan::Plan;
 use super::unpromised_by;
 use crate::workload::ops::OWN_RULE;
 use splitbrain_checker::consistency::Consistency;
 
-impl Test {
+impl Plan {
     /// Whether the first violation answers all that the test asks, so that `run` need not complete its default schedule.
     #[must_use]
     pub fn is_decided_by_a_violation(&self) -> bool {

@@ -8,8 +8,8 @@ use splitbrain_nemesis::schedule::{FaultKind, FaultName};
 use splitbrain_reports::migrate;
 use splitbrain_systems::{SystemSpec, catalog_spec};
 
+use super::plan::{FaultPlan, Parts, Plan, with_program_hint};
 use super::registry::Registry;
-use super::test_file::{FaultPlan, Parts, Test, with_program_hint};
 use crate::failure::{Failure, Result};
 
 type StoredFaults = FaultPlan<String, FaultName>;
@@ -18,19 +18,17 @@ type StoredFaults = FaultPlan<String, FaultName>;
 pub(super) mod arguments {
     use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer, de};
 
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
     pub(in crate::config) fn serialize<S: Serializer>(
-        options: &TestOptions,
+        options: &Options,
         output: S,
     ) -> Result<S::Ok, S::Error> {
         options.words().serialize(output)
     }
 
-    pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(
-        input: D,
-    ) -> Result<TestOptions, D::Error> {
-        TestOptions::from_stored(&Vec::deserialize(input)?).map_err(de::Error::custom)
+    pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Options, D::Error> {
+        Options::from_stored(&Vec::deserialize(input)?).map_err(de::Error::custom)
     }
 }
 
@@ -51,7 +49,7 @@ impl StoredFaults {
     }
 }
 
-impl Test {
+impl Plan {
     /// Reads the plan with which a run began. [`read_plan`](crate::read_plan) also applies what the run adapted.
     ///
     /// # Errors
@@ -136,7 +134,7 @@ mod tests {
         let path = folder.path().join("test.json");
         let refused = |text: &str| {
             fs::write(&path, text).unwrap();
-            Test::read(&path, &Registry::default()).unwrap_err().to_string()
+            Plan::read(&path, &Registry::default()).unwrap_err().to_string()
         };
         assert!(refused("{\"splitbrain\": \"9.0.0\"}").contains("was written by Splitbrain 9.0.0"));
         assert!(refused("{\"splitbrain\": \"0.0.1\"}").contains("missing field"));

@@ -8,7 +8,7 @@ use splitbrain_nemesis::process::ExpectedExits;
 use splitbrain_systems::SystemSpec;
 
 use super::catalog;
-use super::test_file::Test;
+use super::plan::Plan;
 use super::time_scale::TimeScale;
 use crate::failure::Result;
 use crate::units::Span;
@@ -30,8 +30,8 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// The settings, if the test has a suite.
-    pub(crate) fn of(test: &Test) -> Result<Option<Self>> {
-        let Some(file) = Some(test.spec()).filter(|file| file.has_suite()) else {
+    pub(crate) fn of(plan: &Plan) -> Result<Option<Self>> {
+        let Some(file) = Some(plan.spec()).filter(|file| file.has_suite()) else {
             return Ok(None);
         };
         let timeout = file.test_timeout.as_ref().map(|text| text.parse::<Span>());
@@ -39,14 +39,14 @@ impl Settings {
             .transpose()
             .map_err(|error| catalog::invalid(file, &["test-timeout"], &error))?;
         Ok(Some(Self {
-            seed: test.seed,
+            seed: plan.seed,
             forbidden_logs: patterns(file, "forbidden-logs", &file.forbidden_logs)?,
             awaits_signal: file.setup_signal,
             templates: file
                 .test_templates
                 .as_ref()
                 .map(|dir| (file.folder.join(dir), file.has_containers())),
-            start_timeout: TimeScale::of(test)?.start_timeout(),
+            start_timeout: TimeScale::of(plan)?.start_timeout(),
             test_timeout: timeout.map_or(TEST_TIMEOUT, |span| span.0),
         }))
     }
@@ -65,7 +65,7 @@ fn patterns(file: &SystemSpec, key: &str, patterns: &[String]) -> Result<Vec<Reg
     patterns.iter().enumerate().map(compile).collect()
 }
 
-impl Test {
+impl Plan {
     /// The exits that its system file declares.
     pub(crate) fn expected_exits(&self) -> Result<ExpectedExits> {
         let file = self.spec();

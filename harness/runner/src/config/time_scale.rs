@@ -8,7 +8,7 @@ use std::time::Duration;
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_systems::System;
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::units::Span;
 use splitbrain_systems::TestedSystem;
@@ -60,8 +60,8 @@ impl TimeScale {
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.
-    pub fn of(test: &Test) -> Result<Self> {
-        let system = test.system()?;
+    pub fn of(plan: &Plan) -> Result<Self> {
+        let system = plan.system()?;
         let own = system.spec();
         let time = |key: &str, text: Option<&String>| {
             let parsed = text.map(|text| match text.parse::<Span>() {
@@ -73,24 +73,24 @@ impl TimeScale {
             })
         };
         let in_file = time("failover-time", own.failover_time.as_ref())?;
-        let stated = test.options.failover_time.map(|span| span.0).or(in_file);
+        let stated = plan.options.failover_time.map(|span| span.0).or(in_file);
         let failover = match (!own.majority).then_some(own.failover) {
-            _ if !system.properties().has_leader || test.cluster.nodes.len() < 2 => Failover::Never,
+            _ if !system.properties().has_leader || plan.cluster.nodes.len() < 2 => Failover::Never,
             Some(Some(false)) => Failover::Never,
             // A user's system may promote a standby without a majority.
             Some(Some(true)) => Failover::Expected,
             Some(None) if in_file.is_some() => Failover::Expected,
             Some(None) => Failover::Unstated,
-            None if others_are_a_quorum(system, test) => Failover::Expected,
+            None if others_are_a_quorum(system, plan) => Failover::Expected,
             None => Failover::Never,
         };
         let recovery_time = time("recovery-time", own.recovery_time.as_ref())?;
         Ok(Self {
             failover,
-            failover_time: test.faults.measured_failover_time.map(|span| span.0).or(stated),
-            is_base: system.is_bundled() && test.settings.is_empty() && stated.is_none(),
+            failover_time: plan.faults.measured_failover_time.map(|span| span.0).or(stated),
+            is_base: system.is_bundled() && plan.settings.is_empty() && stated.is_none(),
             start_timeout: time("start-timeout", own.start_timeout.as_ref())?,
-            recovery_time: test.options.recovery_time.map(|span| span.0).or(recovery_time),
+            recovery_time: plan.options.recovery_time.map(|span| span.0).or(recovery_time),
         })
     }
 
@@ -182,13 +182,13 @@ pub fn stretch(schedule: &mut Schedule, factor: f64) {
     }
 }
 
-fn others_are_a_quorum(system: &TestedSystem, test: &Test) -> bool {
-    let voters = test.layout().voters;
-    let spans_objects = test.ops().is_some_and(|ops| ops.model.spans_objects());
+fn others_are_a_quorum(system: &TestedSystem, plan: &Plan) -> bool {
+    let voters = plan.layout().voters;
+    let spans_objects = plan.ops().is_some_and(|ops| ops.model.spans_objects());
     let quorum = (system.properties().write_quorum)(
         u16::try_from(voters).unwrap_or(u16::MAX),
         spans_objects,
-        &test.settings,
+        &plan.settings,
     );
     quorum.unwrap_or(voters / 2 + 1) < voters
 }
@@ -197,11 +197,11 @@ fn others_are_a_quorum(system: &TestedSystem, test: &Test) -> bool {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
 
     fn scale(options: &str) -> TimeScale {
-        let options = TestOptions::from_command(&format!("splitbrain run {options}")).unwrap();
+        let options = Options::from_command(&format!("splitbrain run {options}")).unwrap();
         TimeScale::of(&configure(options, &Registry::default()).unwrap()).unwrap()
     }
 

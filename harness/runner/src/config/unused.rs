@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use splitbrain_systems::{MutantInfo, SystemSpec};
 
-use super::options::TestOptions;
+use super::options::Options;
 use crate::workload::Workload;
 
 /// Of each option that changes nothing with this workload, why, in a sentence.
-pub(super) fn notes(options: &TestOptions, workload: &Workload, spec: &SystemSpec) -> Vec<String> {
+pub(super) fn notes(options: &Options, workload: &Workload, spec: &SystemSpec) -> Vec<String> {
     let is_maelstrom = spec.as_maelstrom().is_some();
     let is_own = spec.has_workload();
     let name = workload.name;
@@ -89,7 +89,7 @@ mod tests {
     use crate::config::registry::Registry;
 
     fn notes_on(line: &str) -> Vec<String> {
-        let options = TestOptions::from_command(&format!("splitbrain run {line}")).unwrap();
+        let options = Options::from_command(&format!("splitbrain run {line}")).unwrap();
         let workload = Registry::default()
             .workload(options.workload.as_deref().unwrap_or("register"))
             .unwrap();

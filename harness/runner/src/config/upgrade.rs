@@ -6,8 +6,8 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::{NodePlan, System};
 
 use super::catalog;
+use super::plan::{Plan, Resolved};
 use super::resolve::system_options;
-use super::test_file::{Resolved, Test};
 use crate::failure::{Result, contradiction};
 use splitbrain_systems::TestedSystem;
 
@@ -15,16 +15,16 @@ use splitbrain_systems::TestedSystem;
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if that is unknown, or cannot replace the system in a running cluster.
-pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
-    let Some(target) = &test.upgrade_to else {
-        return match test.faults.kinds.contains(&FaultKind::Upgrade) {
+pub(crate) fn upgraded(plan: &Plan) -> Result<Option<Plan>> {
+    let Some(target) = &plan.upgrade_to else {
+        return match plan.faults.kinds.contains(&FaultKind::Upgrade) {
             true => Err(contradiction(
                 "the fault upgrade needs a second version; add --upgrade-to",
             )),
             false => Ok(None),
         };
     };
-    let (old, mut upgraded) = (test.system()?, test.clone());
+    let (old, mut upgraded) = (plan.system()?, plan.clone());
     let unchanged = || {
         contradiction(format!(
             "--upgrade-to {target} is what the nodes already run; give another version"
@@ -39,18 +39,18 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
             .settings
             .extend(system_options(old, std::slice::from_ref(target))?);
         upgraded.find_secrets();
-        return if upgraded.settings == test.settings {
+        return if upgraded.settings == plan.settings {
             Err(unchanged())
         } else {
             Ok(Some(upgraded))
         };
     }
     let new = match target.starts_with(|c: char| c.is_ascii_digit()) && !catalog::names_a_file(target) {
-        true => test.registry().system(&format!(
+        true => plan.registry().system(&format!(
             "{}@{target}",
             old.name().split('@').next().unwrap_or_default()
         ))?,
-        false => test.registry().system(target)?,
+        false => plan.registry().system(target)?,
     };
     if (old.name(), old.spec()) == (new.name(), new.spec()) {
         return Err(unchanged());
@@ -66,7 +66,7 @@ pub(crate) fn upgraded(test: &Test) -> Result<Option<Test>> {
     new.name().clone_into(&mut parts.system);
     parts.spec = new.spec().clone();
     parts.resolved = Resolved {
-        registry: test.registry().clone(),
+        registry: plan.registry().clone(),
         system: new.into(),
         ..Resolved::default()
     };
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn an_upgrade_must_change_what_a_restart_uses() {
-        let plan = |content: &str, once| {
+        let rendered = |content: &str, once| {
             [NodePlan {
                 name: "n1".to_owned(),
                 ip: [10, 77, 0, 1].into(),
@@ -147,7 +147,7 @@ mod tests {
                 awaits: Vec::new(),
             }]
         };
-        assert!(check_differs(&plan("old", true), &plan("new", true)).is_err());
-        assert!(check_differs(&plan("old", false), &plan("new", false)).is_ok());
+        assert!(check_differs(&rendered("old", true), &rendered("new", true)).is_err());
+        assert!(check_differs(&rendered("old", false), &rendered("new", false)).is_ok());
     }
 }

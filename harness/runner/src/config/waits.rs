@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::schedule::{Schedule, Wait};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use super::time_scale::TimeScale;
 
 /// The schedule with those waits.
-pub(super) fn added(mut schedule: Schedule, test: &Test, scale: &TimeScale) -> Schedule {
-    let (options, has_fixed_times) = (&test.options, !test.faults.is_paced);
+pub(super) fn added(mut schedule: Schedule, plan: &Plan, scale: &TimeScale) -> Schedule {
+    let (options, has_fixed_times) = (&plan.options, !plan.faults.is_paced);
     // Bundled nodes always communicate and recover at once, and a user who has set the times gets them.
-    let follows_system = !test.has_own_timing() && !scale.is_base;
+    let follows_system = !plan.has_own_timing() && !scale.is_base;
     let awaits_failover = has_fixed_times && schedule.failover_wait_ms.is_some();
     let is_stretched = awaits_failover && scale.adapts() && options.schedule.is_none();
     let restarts = schedule.events.iter().filter(|it| it.variant.kind().restarts());
@@ -26,7 +26,7 @@ pub(super) fn added(mut schedule: Schedule, test: &Test, scale: &TimeScale) -> S
     for fault in &mut schedule.events {
         let precedes_restart = restarts_ms.range(fault.start_ms..=fault.stop_ms).next().is_some();
         // Maelstrom programs need not communicate.
-        let needs_packet = fault.variant.kind().strikes_the_network() && test.maelstrom().is_none();
+        let needs_packet = fault.variant.kind().strikes_the_network() && plan.maelstrom().is_none();
         let inject = [
             (
                 Wait::Restored,

@@ -8,7 +8,7 @@ use splitbrain_nemesis::node::Node;
 use tokio::time;
 
 use crate::cluster::view::View;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::load::Load;
 use crate::recording::{Change, Event, Journal};
 use crate::workload::Weights;
@@ -39,15 +39,15 @@ pub(crate) struct Failovers {
 
 impl Failovers {
     /// Starts from the node that leads now.
-    pub(crate) fn new(test: &Test, view: Arc<View>, load: Arc<Load>) -> Arc<Self> {
-        let nodes = Node::range(u16::try_from(test.cluster.nodes.len()).unwrap_or(u16::MAX));
-        let writers = test.placements().into_iter().filter(|place| !place.reader);
+    pub(crate) fn new(plan: &Plan, view: Arc<View>, load: Arc<Load>) -> Arc<Self> {
+        let nodes = Node::range(u16::try_from(plan.cluster.nodes.len()).unwrap_or(u16::MAX));
+        let writers = plan.placements().into_iter().filter(|place| !place.reader);
         Arc::new(Self {
             // The spare node is outside the cluster most of the time.
             written: writers
                 .filter_map(|place| nodes.get(place.node).copied())
                 .collect(),
-            weights: test.weights(),
+            weights: plan.weights(),
             tracker: Mutex::new(Tracker {
                 leader: view.responding_leaders().pop(),
                 nodes,

@@ -24,7 +24,7 @@ use crate::cluster::view::View;
 use crate::config::derived::Adaptation;
 use crate::config::generate;
 use crate::config::groups::Traffic;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::TimeScale;
 use crate::failure::host;
 use crate::history::Clock;
@@ -36,7 +36,7 @@ pub(crate) type Outcome = Result<Conducted, ConductError>;
 
 /// What the nemesis acts on, and what it watches.
 pub(crate) struct Context {
-    pub(crate) test: Test,
+    pub(crate) plan: Plan,
     pub(crate) scale: TimeScale,
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) view: Arc<View>,
@@ -63,7 +63,7 @@ impl Context {
     /// the first fault is due. Returns by how much that fault is late. Clients that are never served may be what the run is to show,
     /// so the wait is limited.
     fn wait_for_load(&self, schedule: &Schedule, stop: &StopRequest) -> Duration {
-        let is_served = || self.load.served.has(self.test.ok_ops_min(), self.test.weights());
+        let is_served = || self.load.served.has(self.plan.ok_ops_min(), self.plan.weights());
         let first_ms = schedule.events.iter().map(|fault| fault.start_ms).min();
         let Some(first_ms) = first_ms.filter(|_| schedule.waits_for_load) else {
             return Duration::ZERO;
@@ -76,9 +76,9 @@ impl Context {
 
     /// The default episodes for the groups that still run, and for the pairs of them that have communicated.
     fn replan(&self) -> crate::failure::Result<Option<Adaptation>> {
-        let (network, test) = (self.cluster.network(), &self.test);
+        let (network, plan) = (self.cluster.network(), &self.plan);
         let groups = network.groups();
-        if !test.faults.is_paced || groups.len() < 2 {
+        if !plan.faults.is_paced || groups.len() < 2 {
             return Ok(None);
         }
         let name = |index: usize| groups[index].name.clone();
@@ -89,11 +89,11 @@ impl Context {
                 .any(|it| self.cluster.processes().has_completed(*it))
         };
         let traffic = Traffic {
-            links: (test.counts_packets().then(|| network.linked_groups()).transpose())
+            links: (plan.counts_packets().then(|| network.linked_groups()).transpose())
                 .map_err(|error| host("counting packets", &error))?,
             completed: (1..groups.len()).filter(has_completed).map(name).collect(),
         };
-        let generated = generate(test, &self.scale, Some(&traffic))?;
+        let generated = generate(plan, &self.scale, Some(&traffic))?;
         Ok(Some(Adaptation::Replanned {
             schedule: generated.schedule.into(),
             time_limit: generated.time_limit,
@@ -101,23 +101,23 @@ impl Context {
     }
 
     /// Waits for the load, and returns the plan to execute with the time at which its schedule begins.
-    fn begin(&self, stop: &StopRequest) -> (Test, u64) {
+    fn begin(&self, stop: &StopRequest) -> (Plan, u64) {
         self.cluster.processes().note_servers();
-        let postponed = self.wait_for_load(&self.test.faults.schedule, stop);
+        let postponed = self.wait_for_load(&self.plan.faults.schedule, stop);
         self.cluster.processes().note_servers();
         self.journal.record(recording::Event::Postponed(postponed));
         let adapted = self.replan().and_then(|adaptation| {
-            let test = self.test.adapted(adaptation.as_slice())?;
+            let plan = self.plan.adapted(adaptation.as_slice())?;
             self.journal.record_all(adaptation.map(recording::Event::Adapted));
-            Ok(test)
+            Ok(plan)
         });
-        let test = adapted.unwrap_or_else(|failure| {
+        let plan = adapted.unwrap_or_else(|failure| {
             let note = format!("the faults were not adapted to the traffic between the groups: {failure}");
             self.journal.record(recording::Event::Note(note));
-            self.test.clone()
+            self.plan.clone()
         });
-        self.journal.pacing().time_limit = Some(test.load.time_limit.0);
-        (test, self.origin_ns + postponed.as_nanos() as u64)
+        self.journal.pacing().time_limit = Some(plan.load.time_limit.0);
+        (plan, self.origin_ns + postponed.as_nanos() as u64)
     }
 
     /// Records a step of the conductor, and tells the load of it.
@@ -126,14 +126,14 @@ impl Context {
             Event::Stopped { stop_ns, .. } => (false, Some(*stop_ns)),
             other => (matches!(other, Event::Started { .. }), None),
         };
-        let interruption = interruption(&event, schedule).filter(|_| self.test.is_application());
+        let interruption = interruption(&event, schedule).filter(|_| self.plan.is_application());
         self.load.generator().expect_interruption(interruption);
         self.journal.record_step(event, self.cluster.network().events());
         if is_start {
             self.load.service.suspend();
         } else if let Some(healed_ns) = healed_ns.filter(|_| !self.journal.has_active_fault()) {
             self.load.service.expect(healed_ns);
-            if self.test.faults.is_paced {
+            if self.plan.faults.is_paced {
                 self.load.generator().await_convergence();
             }
         }
@@ -155,21 +155,21 @@ impl Context {
         };
         let events = arena.network.events();
         self.load.events.get_or_init(|| events.clone());
-        if self.test.options.writes_avoid_faults.unwrap_or_default() {
+        if self.plan.options.writes_avoid_faults.unwrap_or_default() {
             self.load.avoided.get_or_init(|| Arc::clone(&self.journal));
         }
         events.record_files();
         // The conductor starts only with the first fault, which may stop the node for good.
         arena.observe_disks();
-        let (test, origin_ns) = self.begin(stop);
-        let mut schedule = test.faults.schedule.clone();
-        let mut control = test
+        let (plan, origin_ns) = self.begin(stop);
+        let mut schedule = plan.faults.schedule.clone();
+        let mut control = plan
             .options
             .control
             .map(|control| Applying::new(control, &self.cluster));
         let (observed, mut pacer) = (
             Observed::new(&self),
-            Pacer::new(test, self.scale, self.origin_ns, self.start_up),
+            Pacer::new(plan, self.scale, self.origin_ns, self.start_up),
         );
         let (now_ns, mut held_before) = (|| clock.now_ns(), Duration::ZERO);
         loop {

@@ -79,7 +79,7 @@ impl Observer for Observed<'_> {
     fn serving(&self, cutoff_ns: u64) -> Serving {
         let Context {
             load,
-            test,
+            plan,
             cluster,
             view,
             ..
@@ -96,7 +96,7 @@ impl Observer for Observed<'_> {
             return Serving::Untested;
         }
         // The workload may not repeat a request that failed.
-        let (now_ns, timeout) = (self.now_ns(), test.load.op_timeout.0);
+        let (now_ns, timeout) = (self.now_ns(), plan.load.op_timeout.0);
         let state =
             |it: &Pending| match it.failures > 0 && it.last_failure.is_recent(now_ns, REPEAT_TIME, timeout) {
                 true => Serving::Refused,
@@ -142,7 +142,7 @@ impl<'a> Observed<'a> {
             load,
             cluster,
             view,
-            test,
+            plan,
             ..
         } = self.context;
         let unserved = || load.unserved(cluster, view, self.now_ns()).1;
@@ -153,7 +153,7 @@ impl<'a> Observed<'a> {
         let key = failing
             .key
             .map_or_else(String::new, |key| format!(" of key {key}"));
-        let node = Node(failing.node as u16 + 1).name(test.first_node());
+        let node = Node(failing.node as u16 + 1).name(plan.first_node());
         format!("awaiting {}{key} at {node}", failing.operation)
     }
 }

@@ -16,8 +16,8 @@ use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::catalog;
+use crate::config::plan::Plan;
 use crate::config::profile::Profile;
-use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::Pen;
 use crate::workload::{Arrivals, Thread};
@@ -42,37 +42,37 @@ fn name(thread: usize) -> String {
 
 impl Load {
     /// The state that the clients of a test share. Its pace begins now.
-    pub(crate) fn of(test: &Test, view: &Arc<View>, pen: Pen) -> Result<Arc<Self>> {
-        let pace = match test.load.rate {
-            Some(rate) => Pace::open(Arrivals::new(rate, test.load.arrivals, test.seed), pen.clock()),
+    pub(crate) fn of(plan: &Plan, view: &Arc<View>, pen: Pen) -> Result<Arc<Self>> {
+        let pace = match plan.load.rate {
+            Some(rate) => Pace::open(Arrivals::new(rate, plan.load.arrivals, plan.seed), pen.clock()),
             None => Pace::Closed {
-                reader_interval: test.load.mix.reader_interval.0,
+                reader_interval: plan.load.mix.reader_interval.0,
             },
         };
-        let generator = test.generator()?;
-        let (nodes, read_modes) = (test.all_nodes(), test.read_modes.len());
+        let generator = plan.generator()?;
+        let (nodes, read_modes) = (plan.all_nodes(), plan.read_modes.len());
         let load = Arc::new(Self::new(
             generator,
             pen,
             pace,
             nodes,
             read_modes,
-            test.load.concurrency,
+            plan.load.concurrency,
         ));
         load.view.get_or_init(|| Arc::clone(view));
         load.service.duties.get_or_init(|| Duties {
-            voters: test.layout().voters,
-            has_standbys: test.spec().standbys,
-            may_reject: test.maelstrom().is_some(),
+            voters: plan.layout().voters,
+            has_standbys: plan.spec().standbys,
+            may_reject: plan.maelstrom().is_some(),
         });
         // Other generators may need the state of the operation to decode its response.
-        if test.ops().is_some() && test.has_built_in_workload() {
-            let _ = load.late_decoder.set(Mutex::new(test.generator()?));
+        if plan.ops().is_some() && plan.has_built_in_workload() {
+            let _ = load.late_decoder.set(Mutex::new(plan.generator()?));
         }
-        if let Some(convergence) = Convergence::of(test)? {
+        if let Some(convergence) = Convergence::of(plan)? {
             load.convergence.get_or_init(|| convergence);
         }
-        load.flood_rate.get_or_init(|| test.options.flood_rate);
+        load.flood_rate.get_or_init(|| plan.options.flood_rate);
         Ok(load)
     }
 }
@@ -80,9 +80,9 @@ impl Load {
 impl Clients {
     /// Starts the client programs, if the driver has any, so that the load begins when they are ready. The driver keeps them
     /// for the load, which reports any error.
-    pub(crate) async fn start_programs(test: &Test, cluster: &Cluster, limit: Duration) {
+    pub(crate) async fn start_programs(plan: &Plan, cluster: &Cluster, limit: Duration) {
         let (mut starts, driver) = (JoinSet::new(), cluster.driver());
-        for (thread, place) in test
+        for (thread, place) in plan
             .placements()
             .into_iter()
             .enumerate()
@@ -96,41 +96,41 @@ impl Clients {
     }
 
     /// Starts all clients of `test`. Must be called within a runtime.
-    pub(crate) fn start(test: &Test, system: &TestedSystem, cluster: &Cluster, load: &Arc<Load>) -> Self {
+    pub(crate) fn start(plan: &Plan, system: &TestedSystem, cluster: &Cluster, load: &Arc<Load>) -> Self {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
-        for (thread, place) in test.placements().into_iter().enumerate() {
-            let asked = test.layout().nodes_asked(place.read_mode);
-            let mode = &test.read_modes[place.read_mode];
+        for (thread, place) in plan.placements().into_iter().enumerate() {
+            let asked = plan.layout().nodes_asked(place.read_mode);
+            let mode = &plan.read_modes[place.read_mode];
             // Only a client that moves tests its session across servers. Read-only clients stay, to observe an isolated node.
             // If that node must stay idle, all clients stay, because opening a session is a write.
             let moves = mode.claims_sessions()
                 && !place.reader
-                && !test.options.writes_avoid_faults.unwrap_or_default();
-            let every = (test.options.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
+                && !plan.options.writes_avoid_faults.unwrap_or_default();
+            let every = (plan.options.move_every.map(|every| every.0)).or(moves.then_some(MOVE_INTERVAL));
             // A client that left the spare node would never return to it.
-            let every = every.filter(|_| !test.is_spare(place.node));
+            let every = every.filter(|_| !plan.is_spare(place.node));
             let session = NodeSession::new(SessionSetup {
                 client: name(thread),
                 nodes: cluster.addrs().iter().map(|at| (at.id, at.client)).collect(),
                 first: place.node,
                 movement: every.map(|every| Movement { every, among: asked }),
                 read_mode: mode.name.clone(),
-                timeout: test.load.op_timeout.0,
+                timeout: plan.load.op_timeout.0,
                 driver: cluster.driver().clone(),
                 has_sessions: system.has_sessions(),
                 has_versions: catalog::versions(system) != Some(VersionScope::None),
-                greeting: test.greeting(),
+                greeting: plan.greeting(),
             })
             .per_connection(mode.per_connection)
-            .multiplexed(Profile::of(system).multiplexes || test.maelstrom().is_some());
+            .multiplexed(Profile::of(system).multiplexes || plan.maelstrom().is_some());
             let client = Client::new(Thread(thread), place, session, Arc::clone(load));
             tasks.spawn(client.run(stopped.clone()));
         }
         Self {
             stop,
             tasks,
-            op_timeout: test.load.op_timeout.0,
+            op_timeout: plan.load.op_timeout.0,
             load: Arc::clone(load),
         }
     }

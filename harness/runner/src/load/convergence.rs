@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Client;
 use super::final_reads::Attempt;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::history::Response;
 use crate::workload::{Request, ops};
@@ -70,16 +70,16 @@ fn op(request: Request, time_ns: u64, details: &CompletionDetails) -> Op {
 
 impl Convergence {
     /// `None` unless the test needs the wait. A read mode that is never stale shows a lost write by itself.
-    pub(super) fn of(test: &Test) -> Result<Option<Self>> {
+    pub(super) fn of(plan: &Plan) -> Result<Option<Self>> {
         let claims = Vec::from_iter(
-            test.read_modes
+            plan.read_modes
                 .iter()
                 .filter_map(|mode| mode.claim.parse::<Consistency>().ok()),
         );
         let is_needed = claims.contains(&Consistency::Eventual)
             || !claims.iter().any(|it| it.implies(Consistency::Regular));
-        let versions = test.versions()?.unwrap_or(VersionScope::None);
-        Ok((is_needed && test.ops().is_none()).then(|| Self {
+        let versions = plan.versions()?.unwrap_or(VersionScope::None);
+        Ok((is_needed && plan.ops().is_none()).then(|| Self {
             versions,
             is_eventual: claims.iter().map(|it| *it == Consistency::Eventual).collect(),
             keys: Mutex::default(),

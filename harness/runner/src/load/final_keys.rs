@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Key;
 
-use crate::config::test_file::JudgedMode;
+use crate::config::plan::JudgedMode;
 use crate::workload::OpGenerator;
 
 /// The registers of the final reads, shared by all clients.
@@ -108,14 +108,14 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::workload::{Completion, Thread};
 
     /// The keys after five acknowledged writes, each of which retires its key.
     fn after_five_writes(read_modes: &str) -> FinalKeys {
         let line = format!("splitbrain run --read-mode {read_modes} --keys 2 --ops-per-key 1 --mix write=1");
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
-        let mut generator = test.generator().unwrap();
+        let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let mut generator = plan.generator().unwrap();
         for _ in 0..5 {
             let request = generator.next(Thread(0), false).as_register().unwrap();
             generator.observe(&Completion {
@@ -124,7 +124,7 @@ mod tests {
                 observed: None,
             });
         }
-        FinalKeys::new(&*generator, 1, &test.read_modes)
+        FinalKeys::new(&*generator, 1, &plan.read_modes)
     }
 
     #[test]

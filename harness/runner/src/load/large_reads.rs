@@ -104,7 +104,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::history::{Clock, Encoding, Recorder};
     use crate::load::final_keys::FinalKeys;
     use crate::load::{NodeSession, Pace, SessionSetup, final_reads};
@@ -159,17 +159,17 @@ mod tests {
     /// The problems and the number of ok reads, if a read of 30,000 elements takes this many timeouts.
     async fn read(timeouts: u32, lost: u32, reads_min: u64) -> (Vec<String>, u64) {
         let line = "splitbrain run --workload set --nodes 1 --read-mode log --concurrency 4";
-        let test =
-            crate::config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
-        let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), test.generator().unwrap());
+        let plan =
+            crate::config::configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let (file, mut generator) = (tempfile::NamedTempFile::new().unwrap(), plan.generator().unwrap());
         while generator.large_read() < Some(30_000) {
             generator.next(Thread(0), false);
         }
-        let recorder = Recorder::create(file.path(), &test.header(), Encoding::Json, Clock::start()).unwrap();
+        let recorder = Recorder::create(file.path(), &plan.header(), Encoding::Json, Clock::start()).unwrap();
         let pace = Pace::Closed {
             reader_interval: Duration::ZERO,
         };
-        let load = Arc::new(Load::new(generator, recorder.pen(), pace, test.all_nodes(), 1, 4));
+        let load = Arc::new(Load::new(generator, recorder.pen(), pace, plan.all_nodes(), 1, 4));
         let server: &Slow = Box::leak(Box::new(Slow {
             timeouts,
             lost,
@@ -190,15 +190,15 @@ mod tests {
             });
             Client::new(Thread(thread), place, session, Arc::clone(&load))
         };
-        let clients = test.placements().into_iter().enumerate().map(client).collect();
+        let clients = plan.placements().into_iter().enumerate().map(client).collect();
         let limits = Limits {
             stall: PAUSE,
             load: Duration::from_secs(3600),
             reads_min,
             convergence: None,
         };
-        let keys = FinalKeys::new(&**load.generator(), 1, &test.read_modes);
-        let reads = final_reads::run(clients, keys, &test.all_nodes(), limits)
+        let keys = FinalKeys::new(&**load.generator(), 1, &plan.read_modes);
+        let reads = final_reads::run(clients, keys, &plan.all_nodes(), limits)
             .await
             .unwrap();
         (reads.problems, load.served.reads(0))

@@ -9,8 +9,8 @@ use splitbrain_checker::history::Outcome;
 use tokio::time::{Instant, sleep};
 
 use super::Client;
+use crate::config::plan::Plan;
 use crate::config::sequence::Omission;
-use crate::config::test_file::Test;
 use crate::workload::ops::{EVENTUAL, Op};
 
 /// The wait of Maelstrom. One complete read does not show that every later one is complete, so all systems get this time.
@@ -40,19 +40,19 @@ pub(crate) struct Propagation {
 
 impl Propagation {
     /// The wait of a test, if it needs one. `stated` is the recovery time that the user gave.
-    pub(crate) fn of(test: &Test, recovery_time: Duration, stated: Option<Duration>) -> Option<Self> {
-        let mut read_modes = Vec::from_iter(0..test.read_modes.len());
-        read_modes.retain(|mode| test.read_modes[*mode].claim == EVENTUAL);
+    pub(crate) fn of(plan: &Plan, recovery_time: Duration, stated: Option<Duration>) -> Option<Self> {
+        let mut read_modes = Vec::from_iter(0..plan.read_modes.len());
+        read_modes.retain(|mode| plan.read_modes[*mode].claim == EVENTUAL);
         // Maelstrom fails a program that has not converged after its fixed wait.
-        let (least, most) = if test.maelstrom().is_some() {
+        let (least, most) = if plan.maelstrom().is_some() {
             (stated.unwrap_or(WAIT_MIN), stated.unwrap_or(WAIT_MIN))
         } else {
             (WAIT_MIN, recovery_time.max(WAIT_MIN))
         };
-        (!read_modes.is_empty() && test.ops().is_some()).then_some(Self {
+        (!read_modes.is_empty() && plan.ops().is_some()).then_some(Self {
             least,
             most,
-            has_diverged: test.faults.omission == Some(Omission::Diverged),
+            has_diverged: plan.faults.omission == Some(Omission::Diverged),
             read_modes,
         })
     }

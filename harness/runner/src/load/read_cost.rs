@@ -14,7 +14,7 @@ use super::Client;
 
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::workload::Request;
 use crate::workload::ops::Op;
 
@@ -48,7 +48,7 @@ const HOPS_ERROR_MAX: f64 = 0.2;
 type Counters = [u64; 2];
 
 struct Probe<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     cluster: &'a Cluster,
     view: &'a View,
     key: Key,
@@ -58,7 +58,7 @@ struct Probe<'a> {
 
 /// Measures each read mode at one node of each role, and restores the latency of the test.
 pub(crate) async fn measure(
-    test: &Test,
+    plan: &Plan,
     cluster: &Cluster,
     view: &View,
     clients: &mut [Client],
@@ -67,7 +67,7 @@ pub(crate) async fn measure(
         .first()
         .and_then(|it| it.load.generator().written_keys().pop());
     let mut probe = Probe {
-        test,
+        plan,
         cluster,
         view,
         key: key.unwrap_or(Key(0)),
@@ -82,16 +82,16 @@ pub(crate) async fn measure(
         .map(|it| it as f64 / start.elapsed().as_secs_f64());
     let mut costs: Vec<ReadCost> = Vec::new();
     for client in clients {
-        let mode = &test.read_modes[client.placement.read_mode].name;
+        let mode = &plan.read_modes[client.placement.read_mode].name;
         let is_new = |role: &Role| !costs.iter().any(|it| it.role == *role && it.read_mode == *mode);
         if let Some(role) = probe.role(client.node()).filter(is_new) {
             costs.extend(probe.cost(client, ReadCost::new(mode, role)).await?);
         }
     }
-    probe.set_latency(test.delay())?;
+    probe.set_latency(plan.delay())?;
     costs.sort_by_key(|cost| {
         (
-            test.read_modes.iter().position(|it| it.name == cost.read_mode),
+            plan.read_modes.iter().position(|it| it.name == cost.read_mode),
             cost.role,
         )
     });
@@ -103,7 +103,7 @@ impl Probe<'_> {
         match self.view.is_leader(node) {
             Some(true) => Some(Role::Leader),
             None if self.view.has_leader => None,
-            _ if node >= self.test.layout().voters => Some(Role::Observer),
+            _ if node >= self.plan.layout().voters => Some(Role::Observer),
             _ if self.view.has_leader => Some(Role::Follower),
             _ => Some(Role::Node),
         }

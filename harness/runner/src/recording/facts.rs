@@ -17,8 +17,8 @@ use super::{
     Setting, SuiteOutcome, Symptoms, Teardown, Unserved,
 };
 use crate::config::derived::Adaptation;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::history::{Tally, read_json_lines, read_nemesis};
 use crate::store::RunDirectory;
@@ -75,11 +75,11 @@ pub(crate) struct Facts {
 ///
 /// # Errors
 /// [`Failure::Input`](crate::failure::Failure::Input) if its plan or its record cannot be read.
-pub fn read_plan(run: &RunDirectory, registry: &Registry) -> Result<Test> {
-    let test = Test::read(&run.test_json(), registry)?;
+pub fn read_plan(run: &RunDirectory, registry: &Registry) -> Result<Plan> {
+    let plan = Plan::read(&run.test_json(), registry)?;
     match run.record().exists() {
-        true => test.adapted(&Facts::read(run)?.adaptations),
-        false => Ok(test),
+        true => plan.adapted(&Facts::read(run)?.adaptations),
+        false => Ok(plan),
     }
 }
 

@@ -15,9 +15,10 @@ use splitbrain_nemesis::process::UnexpectedExit;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::{Event, Facts};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
-use crate::store::{RunDirectory, secrets};
+use crate::masking;
+use crate::store::RunDirectory;
 
 /// The files in which a run records its events, and the facts so far.
 #[derive(Debug)]
@@ -56,7 +57,7 @@ impl Lines {
 
     fn append(&mut self, event: &impl Serialize) {
         let Ok(file) = &mut self.file else { return };
-        let line = serde_json::to_value(event).map(|json| secrets::masked_document(json).to_string() + "\n");
+        let line = serde_json::to_value(event).map(|json| masking::masked_document(json).to_string() + "\n");
         if let Err(error) = line
             .map_err(io::Error::from)
             .and_then(|line| file.write_all(line.as_bytes()))

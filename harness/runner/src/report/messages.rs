@@ -10,7 +10,7 @@ use splitbrain_reports::messages::{Diagram, Message, MessageCounts, MessageStats
 use splitbrain_reports::results::Counterexample;
 
 use crate::cluster::maelstrom::journal;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::output::plural;
 use crate::store::RunDirectory;
 
@@ -35,9 +35,9 @@ pub(crate) struct Summary {
 }
 
 impl Journals {
-    pub(crate) fn of(test: &Test, folder: &RunDirectory) -> Self {
+    pub(crate) fn of(plan: &Plan, folder: &RunDirectory) -> Self {
         Self(
-            test.all_nodes()
+            plan.all_nodes()
                 .iter()
                 .map(|node| journal(folder.path(), node))
                 .collect(),

@@ -7,8 +7,8 @@ use splitbrain_reports::results::RunResults;
 use super::write;
 use crate::check::RunHistory;
 use crate::check::long::Long;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;
 use crate::output;
@@ -19,16 +19,16 @@ use crate::store::RunDirectory;
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
 pub fn redraw(folder: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<()> {
-    let test = crate::read_plan(&folder, registry)?;
-    test.workload()?;
+    let plan = crate::read_plan(&folder, registry)?;
+    plan.workload()?;
     let file = folder.history();
     let shown = results
         .counterexample
         .as_ref()
         .map_or(&[][..], |found| &found.ops);
-    let run = match Long::of(&test, &file, Some(results.ops.total)) {
+    let run = match Long::of(&plan, &file, Some(results.ops.total)) {
         Some(long) => long.sample(shown, &mut |_| {})?,
-        None => RunHistory::read(&test, &file).map_err(|error| Failure::Input(error.to_string()))?,
+        None => RunHistory::read(&plan, &file).map_err(|error| Failure::Input(error.to_string()))?,
     };
     for warning in &run.warnings {
         output::note(&format!("note: {}: {warning}", folder.history().display()));
@@ -48,7 +48,7 @@ pub fn redraw(folder: &RunDirectory, results: &RunResults, registry: &Registry) 
     };
     let plots = folder.plots();
     fs::create_dir_all(&plots).map_err(|error| Failure::not_writable(&plots, &error))?;
-    write::store_report(folder, &test, results, &run, &nemesis)
+    write::store_report(folder, &plan, results, &run, &nemesis)
 }
 
 /// The content of `results.json`.

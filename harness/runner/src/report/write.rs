@@ -11,7 +11,7 @@ use splitbrain_reports::{RunData, plot_run, render_run};
 use super::cause;
 use crate::check::RunHistory;
 use crate::check::results::stale_reads;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::logs::operations;
 use crate::store::RunDirectory;
@@ -90,49 +90,49 @@ fn dashboard(run: &RunDirectory) -> Option<String> {
 /// If one cannot be written.
 pub(crate) fn store_report(
     folder: &RunDirectory,
-    test: &Test,
+    plan: &Plan,
     results: &RunResults,
     run: &RunHistory<'_>,
     nemesis: &[NemesisEvent],
 ) -> Result<()> {
-    let configuration = test.configuration();
+    let configuration = plan.configuration();
     let ordered = Ordered::new(
         &run.history,
-        test.versions().unwrap_or(None),
-        test.has_exact_versions(),
+        plan.versions().unwrap_or(None),
+        plan.has_exact_versions(),
     );
     // Staleness is defined only for registers.
     let staleness = run
         .stale_reads
         .clone()
-        .or_else(|| test.ops().is_none().then(|| stale_reads(&ordered.history)));
+        .or_else(|| plan.ops().is_none().then(|| stale_reads(&ordered.history)));
     // Only runs of Maelstrom programs have one, until they are compacted.
     let diagram = std::fs::read_to_string(folder.messages())
         .ok()
         .and_then(|json| serde_json::from_str(&json).ok());
     let staleness = staleness.unwrap_or_default();
-    let (cause, log) = cause::explain(folder, test, results, nemesis, (&run.history, &staleness));
+    let (cause, log) = cause::explain(folder, plan, results, nemesis, (&run.history, &staleness));
     if cause != Cause::default() {
         let json = serde_json::to_string_pretty(&cause).expect("events are plain data");
         RunDirectory::write(&folder.cause(), format!("{json}\n").as_bytes())?;
     }
-    let is_routed = test
+    let is_routed = plan
         .system()
         .is_ok_and(|system| system.properties().driver.routes_requests());
     let routed = is_routed.then(|| at_receivers(folder, &run.history));
     let dashboard = dashboard(folder);
     let report = RunData {
         dashboard: dashboard.as_deref(),
-        title: &test.name,
-        started: &test.started,
-        version: &test.splitbrain,
+        title: &plan.name,
+        started: &plan.started,
+        version: &plan.splitbrain,
         texts: &run.texts(),
         nemesis,
         diagram: diagram.as_ref(),
         staleness: &staleness,
-        concurrency: test.load.concurrency as u64,
+        concurrency: plan.load.concurrency as u64,
         configuration: &configuration,
-        logs: &folder.node_logs(&test.all_nodes()),
+        logs: &folder.node_logs(&plan.all_nodes()),
         ..RunData::new(results, routed.as_ref().unwrap_or(&run.history))
     };
     RunDirectory::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;

@@ -6,15 +6,15 @@ use nix::libc::EAFNOSUPPORT;
 use splitbrain_nemesis::network::capture::{CapturedSegments, PacketCapture};
 
 use crate::assess::Assessed;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::history::Clock;
 use crate::report::coverage::{Observed, Sights};
 use crate::store::RunDirectory;
 
 /// Listens from now on, if that is asked for.
-pub(super) fn begin(test: &Test, clock: Clock) -> Option<io::Result<PacketCapture>> {
-    test.sights.then(|| PacketCapture::open(move || clock.now_ns()))
+pub(super) fn begin(plan: &Plan, clock: Clock) -> Option<io::Result<PacketCapture>> {
+    plan.sights.then(|| PacketCapture::open(move || clock.now_ns()))
 }
 
 /// Listens no more.
@@ -40,7 +40,7 @@ pub(super) fn note(heard: Option<&io::Result<CapturedSegments>>) -> Option<Strin
 /// # Errors
 /// If it cannot be written.
 pub(super) fn write(
-    folder: &RunDirectory,
+    directory: &RunDirectory,
     assessed: &Assessed,
     packets: Option<&io::Result<CapturedSegments>>,
 ) -> Result<()> {
@@ -48,7 +48,7 @@ pub(super) fn write(
     let file_events = &facts.teardown.file_events;
     let store = |sights: &Sights| {
         let json = serde_json::to_string(sights).expect("sights are plain data");
-        RunDirectory::write(&folder.sights(), format!("{json}\n").as_bytes())
+        RunDirectory::write(&directory.sights(), format!("{json}\n").as_bytes())
     };
     let Some(heard) = packets else {
         let only_files = Sights {

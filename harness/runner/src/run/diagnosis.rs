@@ -21,9 +21,9 @@ use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::container;
 use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::config::{self, catalog, claims};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
@@ -45,7 +45,7 @@ const LINE_CHARS_MAX: usize = 400;
 ///
 /// # Errors
 /// If the options are invalid.
-pub fn workload_tests(options: &TestOptions, store: &Path, registry: &Registry) -> Result<Vec<Test>> {
+pub fn workload_tests(options: &Options, store: &Path, registry: &Registry) -> Result<Vec<Plan>> {
     let system = registry.system(options.system.as_deref().unwrap_or_default())?;
     let workloads: Vec<&str> = match &options.workload {
         Some(name) => vec![name],
@@ -68,7 +68,7 @@ pub fn workload_tests(options: &TestOptions, store: &Path, registry: &Registry) 
         }
     };
     let resolve = |workload: Option<&str>| {
-        let options = TestOptions {
+        let options = Options {
             workload: workload.map(str::to_owned),
             store: Some(store.to_owned()),
             ..options.clone()
@@ -85,11 +85,11 @@ pub fn workload_tests(options: &TestOptions, store: &Path, registry: &Registry) 
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn doctor(options: &TestOptions, json: bool, registry: &Registry) -> Result<ExitCode> {
+pub fn doctor(options: &Options, json: bool, registry: &Registry) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
     let tests = workload_tests(options, &store, registry)?;
     preflight(&tests[0])?;
-    let tests: Vec<Test> = tests.iter().map(Test::with_program).collect::<Result<_>>()?;
+    let tests: Vec<Plan> = tests.iter().map(Plan::with_program).collect::<Result<_>>()?;
     if !Kind::of(&tests[0]).is_sandboxed {
         return inside(&tests, json).map(ExitCode::from);
     }
@@ -102,16 +102,16 @@ pub fn doctor(options: &TestOptions, json: bool, registry: &Registry) -> Result<
 /// The exchanges under one heading.
 type Section = (String, Vec<Exchange>);
 
-fn inside(tests: &[Test], json: bool) -> Result<Exit> {
-    let test = &tests[0];
-    let folder = RunDirectory::create(&test.store, &test.name, "doctor", test.seed, &test.all_nodes())?;
+fn inside(tests: &[Plan], json: bool) -> Result<Exit> {
+    let plan = &tests[0];
+    let directory = RunDirectory::create(&plan.store, &plan.name, "doctor", plan.seed, &plan.all_nodes())?;
     let runtime = runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| host("starting the runtime", &error))?;
     let examined = runtime.block_on(async {
-        let (mut stage, _recorder) = record::stage(test, &folder, Journal::create(&folder)?)?;
+        let (mut stage, _recorder) = record::stage(plan, &directory, Journal::create(&directory)?)?;
         let mut interrupted = stage.interrupted.clone();
         let sections = tokio::select! {
             sections = stage.examine(tests) => sections,
@@ -120,7 +120,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         stage.progress.finish();
         stage.cluster.deployment.stop(&stage.cluster).1?;
         let mut sections = sections?;
-        if let Some(spec) = Some(test.spec()).filter(|it| it.path().is_some()) {
+        if let Some(spec) = Some(plan.spec()).filter(|it| it.path().is_some()) {
             let rendered = super::rendered::describe(stage.cluster.plans(), &spec.to_toml());
             sections.splice(
                 0..0,
@@ -129,7 +129,7 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         }
         Ok::<_, Failure>((sections, *interrupted.borrow()))
     });
-    let erased = secrets::erase(&folder);
+    let erased = secrets::erase(&directory);
     let (mut sections, interrupted) = examined?;
     erased.map_err(|error| host("removing secrets from the logs", &error))?;
     for exchange in sections.iter_mut().flat_map(|(_, exchanges)| exchanges) {
@@ -143,12 +143,12 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         .flat_map(|(_, exchanges)| exchanges)
         .all(|exchange| exchange.result.is_ok());
     if is_healthy || interrupted.is_some() {
-        let _ = fs::remove_dir_all(&test.store);
+        let _ = fs::remove_dir_all(&plan.store);
     }
     if let Some(exit) = interrupted {
         return Ok(exit);
     }
-    let logs = (!is_healthy).then(|| folder.path());
+    let logs = (!is_healthy).then(|| directory.path());
     if json {
         let exchanges = sections.iter().flat_map(|(section, exchanges)| {
             exchanges.iter().map(move |Exchange { what, transcript, result }| {
@@ -159,13 +159,13 @@ fn inside(tests: &[Test], json: bool) -> Result<Exit> {
         let exchanges: Vec<_> = exchanges.collect();
         output::print(&format!(
             "{}\n",
-            json!({"system": test.system, "ok": is_healthy, "logs": logs, "checks": exchanges})
+            json!({"system": plan.system, "ok": is_healthy, "logs": logs, "checks": exchanges})
         ));
     } else {
         output::print(&render(&sections, output::width()));
-        let system = test.spec().reference();
+        let system = plan.spec().reference();
         let system = shlex::try_quote(&system).unwrap_or_default();
-        let next = match config::external::suggested_faults(test) {
+        let next = match config::external::suggested_faults(plan) {
             Some(faults) => format!("inject faults:\n  splitbrain run {system}{faults}"),
             None => format!("search for bugs:\n  splitbrain hunt {system}"),
         };
@@ -212,8 +212,8 @@ fn finding(what: &str, result: std::result::Result<String, String>) -> Exchange 
 }
 
 impl<'a> Stage {
-    async fn examine(&mut self, tests: &'a [Test]) -> Result<Vec<Section>> {
-        let view = View::new(&self.test.all_nodes(), self.system.properties().has_leader);
+    async fn examine(&mut self, tests: &'a [Plan]) -> Result<Vec<Section>> {
+        let view = View::new(&self.plan.all_nodes(), self.system.properties().has_leader);
         let (mut watchers, began) = (JoinSet::new(), std::time::Instant::now());
         self.launch(&mut watchers).await?;
         let started = match self.become_ready(&view, &mut watchers).await {
@@ -234,14 +234,14 @@ impl<'a> Stage {
                 )
                 .next();
             cluster.extend(
-                container::observe(&self.test)
+                container::observe(&self.plan)
                     .lacks_ids
                     .then(|| finding("users", Err(container::MISSING_IDS.to_owned()))),
             );
             cluster[0].transcript = node.map(|node| node.last_lines).unwrap_or_default();
             return Ok(vec![("Cluster".to_owned(), cluster)]);
         }
-        let printed = fetch::version_output(&self.system, self.test.program())?;
+        let printed = fetch::version_output(&self.system, self.plan.program())?;
         let version = fetch::reported_version(&self.system, printed.as_deref())
             .or_else(|| crate::build::version(printed.as_deref()?));
         cluster.push(finding(
@@ -252,7 +252,7 @@ impl<'a> Stage {
             "erased from logs and data when a run ends, unless it is killed or a server has truncated them";
         cluster.extend((!known().is_empty()).then(|| finding("secrets", Ok(secrets.to_owned()))));
         cluster.extend(
-            container::observe(&self.test)
+            container::observe(&self.plan)
                 .description
                 .into_iter()
                 .map(|line| finding("nodes", Ok(line))),
@@ -285,14 +285,14 @@ impl<'a> Stage {
         let listed = self.membership(&view).check_list().await;
         cluster.extend(listed.map(|result| finding("membership", result)));
         let mut sections = vec![("Cluster".to_owned(), cluster)];
-        for (index, test) in tests.iter().enumerate().filter(|(_, test)| !test.is_driverless()) {
-            self.test = test.clone();
-            let exchanges = match test.ops() {
-                None if test.spec().has_file() => self.try_requests(&view, true).await.1,
+        for (index, plan) in tests.iter().enumerate().filter(|(_, plan)| !plan.is_driverless()) {
+            self.plan = plan.clone();
+            let exchanges = match plan.ops() {
+                None if plan.spec().has_file() => self.try_requests(&view, true).await.1,
                 _ => self.sample(&view, index).await?,
             };
             let has_failed = exchanges.iter().any(|exchange| exchange.result.is_err());
-            sections.push((format!("Workload {}", test.load.workload), exchanges));
+            sections.push((format!("Workload {}", plan.load.workload), exchanges));
             // The other workloads would most likely fail for the same reason.
             if has_failed {
                 break;
@@ -303,13 +303,13 @@ impl<'a> Stage {
 
     /// Tries one operation of each kind of the workload, in each read mode.
     async fn sample(&self, view: &View, index: usize) -> Result<Vec<Exchange>> {
-        let (test, workload, thread) = (&self.test, self.test.workload()?, Thread(0));
-        let mut generator = test.generator()?;
+        let (plan, workload, thread) = (&self.plan, self.plan.workload()?, Thread(0));
+        let mut generator = plan.generator()?;
         if workload.ops.is_some_and(|ops| ops.model.has_transactions()) {
             (0..index * SKIPPED_TRANSACTIONS).for_each(|_| drop(generator.next(thread, false)));
         }
         let mut exchanges = Vec::new();
-        for mode in &test.read_modes {
+        for mode in &plan.read_modes {
             let mut session = NodeSession::new(SessionSetup {
                 client: "doctor".to_owned(),
                 nodes: self
@@ -321,11 +321,11 @@ impl<'a> Stage {
                 first: 0,
                 movement: None,
                 read_mode: mode.name.clone(),
-                timeout: 4 * test.load.op_timeout.0,
+                timeout: 4 * plan.load.op_timeout.0,
                 driver: self.cluster.driver().clone(),
                 has_sessions: self.system.has_sessions(),
-                has_versions: test.versions()? != Some(VersionScope::None),
-                greeting: test.greeting(),
+                has_versions: plan.versions()? != Some(VersionScope::None),
+                greeting: plan.greeting(),
             });
             let mut tried = BTreeSet::new();
             for _ in 0..SAMPLES {
@@ -345,7 +345,7 @@ impl<'a> Stage {
                         &mut *generator,
                         (thread, &op),
                         exchanged.completion,
-                        test.cluster.nodes.len(),
+                        plan.cluster.nodes.len(),
                     );
                     exchanges.push(Exchange {
                         what: format!("{} (`{}`)", op.f, mode.name),

@@ -23,7 +23,7 @@ use crate::check::RunHistory;
 use crate::check::claim_checker::{ClaimChecker, Context};
 use crate::check::claims::{context, groups};
 use crate::check::run_options;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::{rerun, unpromised_by};
 use crate::failure::Result;
 use crate::history::Buffer;
@@ -62,35 +62,35 @@ impl Early {
     /// # Errors
     /// [`Failure::Usage`](crate::failure::Failure::Usage) if a claim is no known model;
     /// [`Failure::Host`](crate::failure::Failure::Host) if there can be no other thread.
-    pub(crate) fn start(test: &Test, pen: Pen) -> Result<Self> {
+    pub(crate) fn start(plan: &Plan, pen: Pen) -> Result<Self> {
         let (finder, found) = watch::channel(None);
         let mut early = Self { found, stop: None };
-        if !test.stops_on_violation() && !test.stops_when_decided {
+        if !plan.stops_on_violation() && !plan.stops_when_decided {
             return Ok(early);
         }
-        if unpromised_by(test)?.is_some() {
+        if unpromised_by(plan)?.is_some() {
             output::note(&format!(
                 "note: --stop-on-violation has no effect: more nodes will be Byzantine than {} tolerates, \
                  so no claim can be violated",
-                test.system
+                plan.system
             ));
             return Ok(early);
         }
-        if !test
+        if !plan
             .read_modes
             .iter()
-            .any(|mode| test.is_prefix_closed(&mode.claim))
+            .any(|mode| plan.is_prefix_closed(&mode.claim))
         {
             output::note(&format!(
                 "note: --stop-on-violation has no effect: the claims of the workload {} can be checked only \
                  after the run",
-                test.load.workload
+                plan.load.workload
             ));
             return Ok(early);
         }
         let (stop, stopped) = mpsc::channel();
-        let mut prefix = Prefix::new(test);
-        pen.copy_to(Some(Buffer::new(&test.header())));
+        let mut prefix = Prefix::new(plan);
+        pen.copy_to(Some(Buffer::new(&plan.header())));
         let thread = thread::Builder::new().name("early-verdict".to_owned());
         let watching = thread.spawn(move || {
             let broken = repeat(&mut || prefix.violation(&pen), &stopped);
@@ -128,16 +128,16 @@ impl Early {
 
 /// What has been recorded so far.
 struct Prefix {
-    test: Test,
+    plan: Plan,
     /// Of registers, only the keys that changed are checked again.
     registers: Ongoing,
     lines: Vec<u8>,
 }
 
 impl Prefix {
-    fn new(test: &Test) -> Self {
+    fn new(plan: &Plan) -> Self {
         Self {
-            test: test.clone(),
+            plan: plan.clone(),
             registers: Ongoing::default(),
             lines: Vec::new(),
         }
@@ -151,43 +151,43 @@ impl Prefix {
         }
         events.iter().for_each(|event| self.registers.push(event));
         self.lines.extend(lines);
-        let run = match self.test.ops() {
+        let run = match self.plan.ops() {
             None => RunHistory::of_registers(self.registers.part()),
             Some(ops) => {
                 let imported = ops
                     .model
                     .read(&mut &self.lines[..], Some(Format::ElleJson), NAME)
                     .ok()?;
-                RunHistory::of_run(Cow::Owned(imported), &self.test, ops, Path::new(NAME))
+                RunHistory::of_run(Cow::Owned(imported), &self.plan, ops, Path::new(NAME))
             }
         };
         let context = Context {
             is_complete: false,
-            ..context(&self.test).ok()?
+            ..context(&self.plan).ok()?
         };
-        first_violation(&self.test, &*run.checker(context))
+        first_violation(&self.plan, &*run.checker(context))
     }
 }
 
-fn first_violation(test: &Test, checker: &dyn ClaimChecker) -> Option<String> {
+fn first_violation(plan: &Plan, checker: &dyn ClaimChecker) -> Option<String> {
     let limits = || {
         let mut options = run_options(Span(real(TIME_LIMIT.0)));
         options.memory_limit = MEMORY_LIMIT_BYTES;
         options
     };
-    for (claim, modes) in groups(checker, test.read_modes.iter().map(|mode| mode.claim.as_str())) {
-        if test.is_prefix_closed(claim) && checker.is_violated(claim, &modes, &limits()) {
+    for (claim, modes) in groups(checker, plan.read_modes.iter().map(|mode| mode.claim.as_str())) {
+        if plan.is_prefix_closed(claim) && checker.is_violated(claim, &modes, &limits()) {
             let alone = modes
                 .chunks(1)
                 .find(|mode| checker.is_violated(claim, mode, &limits()));
             let names = alone
                 .unwrap_or(&modes)
                 .iter()
-                .map(|mode| test.read_modes[*mode].name.as_str());
+                .map(|mode| plan.read_modes[*mode].name.as_str());
             return Some(output::breaks(&names.collect::<Vec<_>>().join(JOINT), claim));
         }
     }
-    let (claim, _) = checker.invariant_violation(&test.system, &limits())?;
+    let (claim, _) = checker.invariant_violation(&plan.system, &limits())?;
     Some(output::breaks(&claim.read_mode, &claim.claim))
 }
 
@@ -225,7 +225,7 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::history::{Clock, Encoding, Event, Recorder, Response};
     use crate::workload::Request;
     use crate::workload::ops::Op;
@@ -233,18 +233,18 @@ mod tests {
     /// One mode reads a write in progress, and the other then reads the previous value.
     #[test]
     fn modes_that_violate_their_claim_only_together_are_found_together() {
-        let options = TestOptions::from_command("splitbrain run --read-mode log,lease").unwrap();
-        let test = configure(options, &Registry::default()).unwrap();
+        let options = Options::from_command("splitbrain run --read-mode log,lease").unwrap();
+        let plan = configure(options, &Registry::default()).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::create(
             file.path(),
-            &test.header(),
+            &plan.header(),
             Encoding::Native(None),
             Clock::start(),
         )
         .unwrap();
-        let (pen, mut prefix) = (recorder.pen(), Prefix::new(&test));
-        pen.copy_to(Some(Buffer::new(&test.header())));
+        let (pen, mut prefix) = (recorder.pen(), Prefix::new(&plan));
+        pen.copy_to(Some(Buffer::new(&plan.header())));
         let op = |action| Op::register(Request { key: Key(1), action });
         let (read, write) = (op(Action::Read), op(Action::Write { value: Value(7) }));
         let invocation = |process, op, read_mode| Event {
@@ -289,10 +289,10 @@ mod tests {
             ("--read-mode log --nemesis none", false),
         ] {
             let line = format!("splitbrain run {options}");
-            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+            let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
             // A campaign starts its runs with this command, and needs all of their faults.
-            assert_eq!(test.stops_when_decided, expected, "{options}");
-            assert!(!test.command.contains("--stop-on-violation"), "{options}");
+            assert_eq!(plan.stops_when_decided, expected, "{options}");
+            assert!(!plan.command.contains("--stop-on-violation"), "{options}");
         }
     }
 }

@@ -38,9 +38,9 @@ fn mark(file: &Path, is_recovering: bool) {
 
 impl Stage {
     pub(super) fn recovery_limits(&self, start_up: Duration) -> Limits {
-        match self.test.options.control {
+        match self.plan.options.control {
             Some(Control::Outage) => Limits::KEPT_DOWN,
-            _ => Limits::new(&self.system, &self.scale, start_up, self.test.load.time_limit.0),
+            _ => Limits::new(&self.system, &self.scale, start_up, self.plan.load.time_limit.0),
         }
     }
 
@@ -61,10 +61,10 @@ impl Stage {
             return None;
         }
         let system = &self.system;
-        let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.test.weights());
+        let (members, cluster, weights) = (self.members(), Arc::clone(&self.cluster), self.plan.weights());
         let limits = self.recovery_limits(start_up);
-        let has_faults = !self.test.faults.schedule.events.is_empty();
-        let ok_ops_min = self.test.ok_ops_min();
+        let has_faults = !self.plan.faults.schedule.events.is_empty();
+        let ok_ops_min = self.plan.ok_ops_min();
         let (marker, began_ns) = (&self.recovering, self.pen.clock().now_ns());
         let recovered = async {
             let recovery = recover(view, members, &cluster, &system, limits);
@@ -154,7 +154,7 @@ impl Stage {
             .recovery_time
             .unwrap_or_default();
         let compared = async {
-            if let Some(wait) = Propagation::of(&self.test, recovery_time, self.scale.recovery_time) {
+            if let Some(wait) = Propagation::of(&self.plan, recovery_time, self.scale.recovery_time) {
                 self.progress.phase(&wait.describe());
                 let waited = wait.wait(&mut clients).await;
                 waited
@@ -166,20 +166,20 @@ impl Stage {
             let before = applied().await;
             let limits = final_reads::Limits {
                 stall: self.final_reads_limit(),
-                load: self.test.load.time_limit.0,
-                reads_min: self.test.ok_ops_min(),
+                load: self.plan.load.time_limit.0,
+                reads_min: self.plan.ok_ops_min(),
                 convergence: Some(recovery_time),
             };
-            let reads = final_reads::run(clients, keys, &self.test.all_nodes(), limits).await;
+            let reads = final_reads::run(clients, keys, &self.plan.all_nodes(), limits).await;
             let FinalReads {
                 registers: reads,
                 mut problems,
                 final_state_ns,
             } = reads.map_err(|error| crate::failure::host("the final reads", &error))?;
             let rest = applied().await;
-            let versions = self.test.versions()?;
+            let versions = self.plan.versions()?;
             // A user's system may respond from a cache, so that nodes at the same position return different values.
-            let counts_all = versions == Some(VersionScope::AllKeys) && self.test.has_exact_versions();
+            let counts_all = versions == Some(VersionScope::AllKeys) && self.plan.has_exact_versions();
             let at_rest = rest.filter(|_| counts_all && rest == before);
             // Without a known scope of versions, two correct nodes may return different values for one version.
             let is_counted = matches!(versions, Some(VersionScope::AllKeys | VersionScope::PerKey));
@@ -216,8 +216,8 @@ impl Stage {
         clients: Vec<Client>,
         load: &Load,
     ) -> Option<String> {
-        let (nodes, stall) = (self.test.all_nodes(), self.final_reads_limit());
-        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.test.read_modes);
+        let (nodes, stall) = (self.plan.all_nodes(), self.final_reads_limit());
+        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.plan.read_modes);
         let limits = final_reads::Limits {
             stall,
             load: stall,
@@ -244,7 +244,7 @@ impl Stage {
     fn members(&self) -> usize {
         let Layout {
             voters, observers, ..
-        } = self.test.layout();
+        } = self.plan.layout();
         voters + observers
     }
 
@@ -253,6 +253,6 @@ impl Stage {
         let failover_time = self.scale.failover_time.unwrap_or_default();
         FINAL_READS_LIMIT
             .max(failover_time)
-            .max(8 * self.test.load.op_timeout.0)
+            .max(8 * self.plan.load.op_timeout.0)
     }
 }

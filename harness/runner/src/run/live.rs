@@ -25,7 +25,7 @@ use crate::cluster::membership::{self, Engine};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::derived::Adaptation;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
@@ -52,7 +52,7 @@ pub(super) const AFTERWARDS: Duration = Duration::from_secs(2);
 /// What the live part needs.
 pub(super) struct Stage {
     /// The plan, with the adaptations that the later steps need.
-    pub(super) test: Test,
+    pub(super) plan: Plan,
     /// Its system.
     pub(super) system: TestedSystem,
     /// The system's time scale.
@@ -92,18 +92,18 @@ struct Running {
 }
 
 impl Running {
-    fn measure(self, view: &View, test: &Test, end_ns: u64) -> LoadFigures {
+    fn measure(self, view: &View, plan: &Plan, end_ns: u64) -> LoadFigures {
         let latencies = self.load.latencies();
         LoadFigures {
             latency: latency_ms(latencies.all()),
-            read_latencies: (0..test.read_modes.len())
+            read_latencies: (0..plan.read_modes.len())
                 .map(|mode| latency_ms(latencies.reads(mode)))
                 .collect(),
             waits: latency_ms(latencies.waits()),
             unsent: self
                 .load
                 .pace
-                .never_asked(end_ns.saturating_sub(test.load.op_timeout.0.as_nanos() as u64)),
+                .never_asked(end_ns.saturating_sub(plan.load.op_timeout.0.as_nanos() as u64)),
             cpu_wait: self.cpu_wait.and_then(CpuWait::share),
             demand: self.meter.and_then(Meter::finish),
             in_doubt: view.longest_in_doubt(),
@@ -146,11 +146,11 @@ impl Ending<'_> {
 impl Stage {
     /// Executes the run, and returns the test as it was adapted to the system. Errors are recorded, because the history up to them is
     /// still checked.
-    pub(super) async fn execute(mut self) -> Test {
+    pub(super) async fn execute(mut self) -> Plan {
         let (journal, time_ns) = (Arc::clone(&self.journal), self.pen.clock().now_ns());
         journal.record(Event::ClusterStarting { time_ns });
         let has_leader = self.system.properties().has_leader;
-        let view = View::with_groups(&self.test.all_nodes(), has_leader, GroupView::all(&self.cluster));
+        let view = View::with_groups(&self.plan.all_nodes(), has_leader, GroupView::all(&self.cluster));
         let mut watchers = JoinSet::new();
         let result = match self.start(&view, &mut watchers).await {
             // The teardown records it.
@@ -168,7 +168,7 @@ impl Stage {
         journal.record_all(self.interrupted.borrow().map(|_| Event::Interrupted));
         result.unwrap_or_else(|failure| journal.record_error(failure));
         self.progress.finish();
-        self.test
+        self.plan
     }
 
     /// Records the findings of the clients and of the status requests that are not recorded yet.
@@ -193,7 +193,7 @@ impl Stage {
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
             clock: self.pen.clock(),
-            op_timeout: self.test.load.op_timeout.0,
+            op_timeout: self.plan.load.op_timeout.0,
             start_timeout: self.scale.start_timeout(),
             failover_time: self.scale.failover_time,
         }
@@ -201,7 +201,7 @@ impl Stage {
 
     async fn load(&mut self, view: &Arc<View>, watchers: &mut JoinSet<()>) -> Result<()> {
         let changes =
-            (self.test.faults.schedule.spares() > 0).then(|| Engine::start(&self.membership(view), watchers));
+            (self.plan.faults.schedule.spares() > 0).then(|| Engine::start(&self.membership(view), watchers));
         let mut sources = self.sources();
         for source in &mut sources {
             if !source.prepare(self).await? {
@@ -218,13 +218,13 @@ impl Stage {
             load: &load,
             cluster: &cluster,
             journal: &journal,
-            op_timeout: self.test.load.op_timeout.0,
+            op_timeout: self.plan.load.op_timeout.0,
             has_majority_quorums: self.system.spec().has_file() && self.system.spec().majority,
         };
         let recovery_time = self.recovery_limits(running.start_up).recovery_time;
-        let test = self.test.clone();
+        let plan = self.plan.clone();
         let monitored = tokio::select! {
-            time = service.too_slow(&test) => {
+            time = service.too_slow(&plan) => {
                 journal.record(Event::HostTooSlow(time));
                 Ok(Ended::Otherwise)
             }
@@ -251,14 +251,14 @@ impl Stage {
         for source in &mut sources {
             result = result.and(source.stop(self).await);
         }
-        journal.record(Event::LoadFigures(running.measure(view, &self.test, time_ns)));
+        journal.record(Event::LoadFigures(running.measure(view, &self.plan, time_ns)));
         journal.record(Event::Replicas(view.compared()));
         for source in sources.iter_mut().rev() {
             result = result.and(source.verify(self, &ending).await);
         }
-        if self.test.delays_packets() {
+        if self.plan.delays_packets() {
             // This fails if packets have passed without their delay.
-            let is_intact = self.cluster.network().set_latency(self.test.delay());
+            let is_intact = self.cluster.network().set_latency(self.plan.delay());
             result =
                 result.and(is_intact.map_err(|error| host("delaying the packets between the nodes", &error)));
         }
@@ -287,11 +287,11 @@ impl Stage {
         let (start_ns, cpu_wait) = (clock.now_ns(), CpuWait::begin());
         let meter = (splitbrain_clock::speed() > 1).then(Meter::start).transpose();
         let meter = meter.map_err(|error| host("starting to measure the load", &error))?;
-        let load = Load::of(&self.test, view, self.pen.clone())?;
+        let load = Load::of(&self.plan, view, self.pen.clone())?;
         load.errors.log.get_or_init(|| self.client_errors.clone());
         sources.iter_mut().for_each(|source| source.start(self, &load));
         self.journal.record(Event::LoadStarted { time_ns: start_ns });
-        let failovers = Failovers::new(&self.test, Arc::clone(view), Arc::clone(&load));
+        let failovers = Failovers::new(&self.plan, Arc::clone(view), Arc::clone(&load));
         if view.has_leader {
             watchers.spawn(Arc::clone(&failovers).watch(Arc::clone(&self.journal)));
         }
@@ -312,7 +312,7 @@ impl Stage {
         changes: Option<Arc<Engine>>,
     ) -> Result<Nemesis> {
         let nemesis = Nemesis::start(Context {
-            test: self.test.clone(),
+            plan: self.plan.clone(),
             scale: self.scale,
             cluster: Arc::clone(&self.cluster),
             view: Arc::clone(view),
@@ -361,9 +361,9 @@ impl Stage {
                 tail: Span(AFTERWARDS),
             });
             self.journal.record_all(ended.map(Event::Adapted));
-            let adapted = self.test.adapted(&self.journal.facts().adaptations);
-            self.test = adapted.map_err(|failure| failure.to_string())?;
-            self.scale = TimeScale::of(&self.test).map_err(|failure| failure.to_string())?;
+            let adapted = self.plan.adapted(&self.journal.facts().adaptations);
+            self.plan = adapted.map_err(|failure| failure.to_string())?;
+            self.scale = TimeScale::of(&self.plan).map_err(|failure| failure.to_string())?;
             conducted.map_err(|error| crate::failure::causes(&error))
         });
         match conducted {
@@ -414,7 +414,7 @@ impl Stage {
 
     /// Reads the clocks of the nodes, if faults skew them.
     fn read_clocks(&self) -> Result<Option<ClockReader>> {
-        let kinds = self.test.faults.schedule.kinds();
+        let kinds = self.plan.faults.schedule.kinds();
         if !kinds.into_iter().any(FaultKind::strikes_clocks) {
             return Ok(None);
         }

@@ -44,7 +44,7 @@ use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::assess::{self, assess, assess_facts};
 use crate::cluster::container;
 use crate::cluster::deployment::Kind;
-use crate::config::test_file::{Test, node_names};
+use crate::config::plan::{Plan, node_names};
 use crate::config::upgrade::upgraded;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -74,26 +74,26 @@ const PROXY_VARIABLES: [&str; 6] = [
 ///
 /// # Errors
 /// [`Failure::Host`] if the host does not allow a run.
-pub fn run(test: &Test, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
-    preflight(test)?;
-    let test = &test.with_program()?;
-    let mut paths = used(test)?;
-    if let Some(upgraded) = upgraded(test)? {
+pub fn run(plan: &Plan, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
+    preflight(plan)?;
+    let plan = &plan.with_program()?;
+    let mut paths = used(plan)?;
+    if let Some(upgraded) = upgraded(plan)? {
         preflight(&upgraded)?;
         paths.extend(used(&upgraded)?);
     }
-    output::note(&format!("seed {}", test.seed));
+    output::note(&format!("seed {}", plan.seed));
     let junit = junit.map(Junit::open).transpose()?;
     let reporting = Reporting {
         json,
-        is_verbose: test.options.verbose,
+        is_verbose: plan.options.verbose,
         junit: junit.as_ref(),
         faster_run: None,
     };
-    if !Kind::of(test).is_sandboxed {
-        return Ok(inside(test, &create_directory(test)?, None, Some(reporting))?.into());
+    if !Kind::of(plan).is_sandboxed {
+        return Ok(inside(plan, &create_directory(plan)?, None, Some(reporting))?.into());
     }
-    traced::run(test, &paths, reporting)
+    traced::run(plan, &paths, reporting)
 }
 
 /// Where the results of a run go, besides its directory.
@@ -107,24 +107,24 @@ struct Reporting<'a> {
 
 impl Reporting<'_> {
     /// Prints the results. Returns the exit code of a failure to write the JUnit report, or of a pass.
-    fn report(self, results: &RunResults, folder: &RunDirectory) -> Exit {
+    fn report(self, results: &RunResults, directory: &RunDirectory) -> Exit {
         let written = self.junit.map_or(Ok(()), |junit| junit.write(results));
         if self.json {
             let printed = Printed {
                 results,
-                folder: folder.path(),
-                acceleration: Acceleration::stored(folder),
+                directory: directory.path(),
+                acceleration: Acceleration::stored(directory),
                 faster_run: self.faster_run,
             };
             let line = serde_json::to_string(&printed).expect("results are plain data");
             output::print(&format!("{line}\n"));
         } else {
-            let cause = crate::report::cause::stored(folder);
+            let cause = crate::report::cause::stored(directory);
             let has_statistics = self.is_verbose || results.verdict != RunVerdict::Pass;
             output::print(&output::summarize(
                 results,
                 &cause,
-                folder.path(),
+                directory.path(),
                 has_statistics,
                 output::width(),
             ));
@@ -136,8 +136,8 @@ impl Reporting<'_> {
 }
 
 /// Only containers get subordinate IDs: other nodes write to the store, whose files must belong to the user.
-fn enter_sandbox(test: &Test, used: &[PathBuf]) -> std::result::Result<Entered, SandboxError> {
-    let ids = Some(test.spec())
+fn enter_sandbox(plan: &Plan, used: &[PathBuf]) -> std::result::Result<Entered, SandboxError> {
+    let ids = Some(plan.spec())
         .filter(|file| file.has_containers())
         .and_then(|_| SubordinateIds::find().ok());
     let entered = sandbox::enter_with_ids(used, ids.as_ref())?;
@@ -157,10 +157,10 @@ fn remove_proxy_variables() {
 }
 
 /// What the run uses of the host, wherever it lies: its store, and what options or the file of a user's own system name.
-fn used(test: &Test) -> Result<Vec<PathBuf>> {
-    let mut used = vec![test.store.clone()];
-    used.extend(test.settings.values().map(PathBuf::from));
-    let system = test.system()?;
+fn used(plan: &Plan) -> Result<Vec<PathBuf>> {
+    let mut used = vec![plan.store.clone()];
+    used.extend(plan.settings.values().map(PathBuf::from));
+    let system = plan.system()?;
     used.extend(
         system
             .properties()
@@ -179,20 +179,20 @@ fn used(test: &Test) -> Result<Vec<PathBuf>> {
         used.extend(own.package_directory());
     }
     if system.spec().has_file() {
-        used.extend(container::host_paths(test)?);
+        used.extend(container::host_paths(plan)?);
     }
     Ok(used)
 }
 
 /// Finds out what is missing before anything is set up.
-fn preflight(test: &Test) -> Result<()> {
+fn preflight(plan: &Plan) -> Result<()> {
     Limits::from_environment()?;
-    store::check_writable(&test.store)?;
-    let system = test.system()?;
-    crate::config::external::check_consent(system, test.options.allow_external)?;
-    test.registry().provide(system, test.program())?;
-    container::provide(test)?;
-    if let Some(Missing { problem, fix, or }) = system.properties().program.missing(test.program()) {
+    store::check_writable(&plan.store)?;
+    let system = plan.system()?;
+    crate::config::external::check_consent(system, plan.options.allow_external)?;
+    plan.registry().provide(system, plan.program())?;
+    container::provide(plan)?;
+    if let Some(Missing { problem, fix, or }) = system.properties().program.missing(plan.program()) {
         let fix = match or {
             Some(or) => format!("{fix}\n  {or}"),
             None => fix,
@@ -206,37 +206,37 @@ fn preflight(test: &Test) -> Result<()> {
         let fix = "add a `status` with `term` to [client], or remove `election-safety`";
         return Err(Failure::Usage(format!(
             "the driver of {} reports no election terms; {fix}",
-            test.system
+            plan.system
         )));
     }
-    let bends_clocks = test.faults.kinds.iter().any(|kind| kind.strikes_clocks());
+    let bends_clocks = plan.faults.kinds.iter().any(|kind| kind.strikes_clocks());
     if system.properties().clocks == Clocks::Preload
         && bends_clocks
-        && !test.skews_virtual_clocks()
+        && !plan.skews_virtual_clocks()
         && find_faketime().is_none()
     {
         return Err(crate::cluster::clocks::no_faketime());
     }
-    if test.skews_virtual_clocks() {
+    if plan.skews_virtual_clocks() {
         splitbrain_clock::probe().map_err(|error| Failure::Host {
             problem: format!("clock faults need virtual clocks, which are unavailable: {error}"),
             fix: Some("set `libfaketime = true` in the system file, or omit the clock faults".to_owned()),
         })?;
     }
-    let of_faults = test.faults.kinds.iter().flat_map(|kind| {
-        test.needs_of(*kind)
+    let of_faults = plan.faults.kinds.iter().flat_map(|kind| {
+        plan.needs_of(*kind)
             .iter()
             .map(move |facility| (format!("fault {kind}"), *facility))
     });
-    let of_triggers = test
+    let of_triggers = plan
         .faults
         .schedule
         .trigger_needs()
         .into_iter()
         .map(|(event, facility)| (format!("trigger {event}"), facility));
     let needs: Vec<(String, HostFeature)> =
-        of_faults.chain(of_triggers).chain(test.latency_needs()).collect();
-    if needs.is_empty() || !Kind::of(test).is_sandboxed {
+        of_faults.chain(of_triggers).chain(plan.latency_needs()).collect();
+    if needs.is_empty() || !Kind::of(plan).is_sandboxed {
         return Ok(());
     }
     let facilities: Vec<HostFeature> = needs.iter().map(|(_, facility)| *facility).collect();
@@ -264,34 +264,34 @@ fn no_sandbox(error: &SandboxError) -> Failure {
 }
 
 /// Creates the directory of a run, with its configuration.
-fn create_directory(test: &Test) -> Result<RunDirectory> {
-    let folder = RunDirectory::create(
-        &test.store,
-        &test.name,
+fn create_directory(plan: &Plan) -> Result<RunDirectory> {
+    let directory = RunDirectory::create(
+        &plan.store,
+        &plan.name,
         &Utc::now().compact(),
-        test.seed,
-        &test.all_nodes(),
+        plan.seed,
+        &plan.all_nodes(),
     )?;
-    RunDirectory::write(&folder.test_json(), test.to_json().as_bytes())?;
-    system_files::store(test, &folder)?;
-    if test.spec().has_file() {
-        RunDirectory::write(&folder.path().join(store::secrets::UNMASKED), &[])?;
+    RunDirectory::write(&directory.test_json(), plan.to_json().as_bytes())?;
+    system_files::store(plan, &directory)?;
+    if plan.spec().has_file() {
+        RunDirectory::write(&directory.path().join(store::secrets::UNMASKED), &[])?;
     }
-    Ok(folder)
+    Ok(directory)
 }
 
 /// The number of threads for the clients. More than two would not help them, and the nodes need the CPUs. Under a light load,
 /// two mostly wake each other.
-fn worker_threads(test: &Test) -> usize {
+fn worker_threads(plan: &Plan) -> usize {
     /// In requests per second of real time. One thread is then idle nine tenths of the time.
     const LIGHT_RATE_MAX: f64 = 500.0;
     let is_light = |rate: f64| rate * f64::from(splitbrain_clock::speed()) <= LIGHT_RATE_MAX;
     // A workload program, a membership change and the command of an action can block a thread.
-    let may_block = !test.has_built_in_workload()
-        || test.faults.schedule.spares() > 0
-        || test.faults.schedule.kinds().contains(&FaultKind::Action);
-    match test.load.rate.is_some_and(is_light)
-        && test.options.flood_rate.map(f64::from).is_none_or(is_light)
+    let may_block = !plan.has_built_in_workload()
+        || plan.faults.schedule.spares() > 0
+        || plan.faults.schedule.kinds().contains(&FaultKind::Action);
+    match plan.load.rate.is_some_and(is_light)
+        && plan.options.flood_rate.map(f64::from).is_none_or(is_light)
         && !may_block
     {
         true => 1,
@@ -301,43 +301,43 @@ fn worker_threads(test: &Test) -> usize {
 
 /// The run itself, inside the sandbox unless the cluster exists already. `faster_run` is the run that it repeats.
 fn inside(
-    test: &Test,
-    folder: &RunDirectory,
+    plan: &Plan,
+    directory: &RunDirectory,
     faster_run: Option<&FasterRun>,
     reporting: Option<Reporting<'_>>,
 ) -> Result<Exit> {
-    log_to(&folder.log())?;
-    warn_of_gaps(test);
+    log_to(&directory.log())?;
+    warn_of_gaps(plan);
     // The runtime also listens for signals during the check.
     let runtime = runtime::Builder::new_multi_thread()
-        .worker_threads(worker_threads(test))
+        .worker_threads(worker_threads(plan))
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| crate::failure::host("starting the runtime", &error))?;
-    let journal = Journal::create(folder)?;
-    let ended = shown_logs::show_during(test, folder, || {
-        record_run(test, folder, &journal, faster_run, &runtime)
+    let journal = Journal::create(directory)?;
+    let ended = shown_logs::show_during(plan, directory, || {
+        record_run(plan, directory, &journal, faster_run, &runtime)
     });
     let mut errors = Vec::from_iter(journal.finish());
     let mut assessed = match errors.is_empty() {
-        true => assess(folder, test.registry())?,
+        true => assess(directory, plan.registry())?,
         // A full disk must not hide a finding.
-        false => assess_facts(folder, journal.facts().clone(), test.registry())?,
+        false => assess_facts(directory, journal.facts().clone(), plan.registry())?,
     };
     let packets = ended.as_ref().ok().and_then(|it| it.packets.as_ref());
     errors.extend(
-        capture::write(folder, &assessed, packets)
+        capture::write(directory, &assessed, packets)
             .err()
             .map(|it| it.to_string()),
     );
-    let (errors, results) = (assessed.store(folder, errors), &assessed.results);
+    let (errors, results) = (assessed.store(directory, errors), &assessed.results);
     // Without a cluster, the error says everything, unless the results carry the finding of a faster run.
     let ended = ended.inspect_err(|_| match reporting {
-        Some(reporting) if faster_run.is_some() => _ = reporting.report(results, folder),
+        Some(reporting) if faster_run.is_some() => _ = reporting.report(results, directory),
         Some(reporting) => _ = reporting.junit.map(|junit| junit.write(results)),
         None => {}
     })?;
-    let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(results, folder)));
+    let exit = exit(results.verdict).worst(reporting.map_or(Exit::Pass, |it| it.report(results, directory)));
     for error in &errors {
         output::note(&format!("error: {error}"));
     }
@@ -348,31 +348,31 @@ fn inside(
 
 /// Executes the run. Its error is recorded too.
 fn record_run(
-    test: &Test,
-    folder: &RunDirectory,
+    plan: &Plan,
+    directory: &RunDirectory,
     journal: &Arc<Journal>,
     faster_run: Option<&FasterRun>,
     runtime: &Runtime,
 ) -> Result<Ended> {
-    journal.record(Event::Began(record::setting(test, folder, faster_run)));
-    let exempt = test.spec().group_nodes(false);
-    let logged = node_names(test.all_nodes().len() + usize::from(exempt), test.first_node());
-    let limits = Limits::from_environment().and_then(|limits| limits.enforce(folder, &logged));
+    journal.record(Event::Began(record::setting(plan, directory, faster_run)));
+    let exempt = plan.spec().group_nodes(false);
+    let logged = node_names(plan.all_nodes().len() + usize::from(exempt), plan.first_node());
+    let limits = Limits::from_environment().and_then(|limits| limits.enforce(directory, &logged));
     let limits = limits.inspect_err(|failure| journal.record_error(failure))?;
-    let ended = runtime.block_on(record::record(test, folder, journal, faster_run.is_some()));
+    let ended = runtime.block_on(record::record(plan, directory, journal, faster_run.is_some()));
     let ended = ended.inspect_err(|failure| journal.record_error(failure));
-    if let Err(error) = store::secrets::erase(folder) {
+    if let Err(error) = store::secrets::erase(directory) {
         journal.record_error(format!(
             "secrets cannot be removed from the run's files: {error}; delete the run"
         ));
     }
     journal.record_all(limits.finish().into_iter().map(Event::Note));
     let ended = ended?;
-    if !test.is_driverless() {
+    if !plan.is_driverless() {
         output::note("checking the history");
     }
-    if test.has_own_workload() {
-        let check = assess::check_with_program(&ended.test, folder, &journal.facts());
+    if plan.has_own_workload() {
+        let check = assess::check_with_program(&ended.plan, directory, &journal.facts());
         journal.record_all(check.map(Event::ModelCheck));
     }
     Ok(ended)
@@ -383,7 +383,8 @@ fn record_run(
 struct Printed<'a> {
     #[serde(flatten)]
     results: &'a RunResults,
-    folder: &'a Path,
+    #[serde(rename = "folder")]
+    directory: &'a Path,
     #[serde(skip_serializing_if = "Option::is_none")]
     acceleration: Option<Acceleration>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -401,15 +402,15 @@ pub fn exit(verdict: RunVerdict) -> Exit {
 }
 
 /// Says which nodes have no client of some read mode.
-fn warn_of_gaps(test: &Test) {
-    let layout = test.layout();
-    let gaps = layout.uncovered(&test.placements());
+fn warn_of_gaps(plan: &Plan) {
+    let layout = plan.layout();
+    let gaps = layout.uncovered(&plan.placements());
     if gaps == 0 {
         return;
     }
     output::note(&format!(
         "note: {} client threads leave {gaps} pairs of node and read mode without a client; {} would cover all",
-        test.load.concurrency,
+        plan.load.concurrency,
         layout.pairs()
     ));
 }

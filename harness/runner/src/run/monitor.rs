@@ -14,8 +14,8 @@ use super::sources::Sources;
 use crate::cluster::deployment::Kind;
 use crate::cluster::membership::Engine;
 use crate::cluster::view::View;
+use crate::config::plan::Plan;
 use crate::config::profile::Profile;
-use crate::config::test_file::Test;
 use crate::failure::Result;
 use crate::faults::actions::ACTION_TIMEOUT;
 use crate::faults::nemesis::Nemesis;
@@ -47,7 +47,7 @@ impl Stage {
 
     /// Whether more load would show nothing. The rules report the cause.
     fn is_over(&self, view: &View, load: &Load, nemesis: &Nemesis) -> Result<bool> {
-        let stops_at_crash = self.test.stops_on_violation()
+        let stops_at_crash = self.plan.stops_on_violation()
             && self.early.is_active()
             && Profile::of(&self.system).stops_at_crash;
         // Until then, the conductor reports the crashes.
@@ -86,8 +86,8 @@ impl Stage {
         let mut ok_before = 0;
         let mut tick_before = started;
         let mut faults_ended = None;
-        let mut time_limit = self.test.load.time_limit.0;
-        let waits = longest_waits(&self.test);
+        let mut time_limit = self.plan.load.time_limit.0;
+        let waits = longest_waits(&self.plan);
         loop {
             if faults_ended.is_none() && nemesis.is_finished() {
                 faults_ended = Some(started.elapsed());
@@ -114,13 +114,13 @@ impl Stage {
                     // The first tick is immediate, which would give an infinite rate.
                     let seconds = now.duration_since(tick_before).max(TICK).as_secs_f64();
                     let elapsed = started.elapsed();
-                    let extension = if self.test.load.has_derived_time_limit { postponed } else { Duration::ZERO };
+                    let extension = if self.plan.load.has_derived_time_limit { postponed } else { Duration::ZERO };
                     self.progress.show(&Snapshot {
                         elapsed,
                         left: (time_limit + extension).saturating_sub(elapsed),
-                        may_last_longer: self.test.faults.is_paced && self.test.load.has_derived_time_limit && faults_ended.is_none(),
+                        may_last_longer: self.plan.faults.is_paced && self.plan.load.has_derived_time_limit && faults_ended.is_none(),
                         ok_per_second: (tally.ok - ok_before) as f64 / seconds,
-                        is_driverless: self.test.is_driverless(),
+                        is_driverless: self.plan.is_driverless(),
                         ok: tally.ok,
                         info: tally.info,
                         leaders: view.has_leader.then(|| view.leaders()),
@@ -176,9 +176,9 @@ fn load_lasts(time_limit: Duration, postponed: Duration, faults_ended: Option<Du
 }
 
 /// How long the schedule may wait for its triggers, actions and commands in total.
-fn longest_waits(test: &Test) -> Duration {
-    let schedule = &test.faults.schedule;
-    if let Some(timeout) = Kind::of(test).fault_timeout {
+fn longest_waits(plan: &Plan) -> Duration {
+    let schedule = &plan.faults.schedule;
+    if let Some(timeout) = Kind::of(plan).fault_timeout {
         return timeout * schedule.events.len() as u32;
     }
     let actions = schedule

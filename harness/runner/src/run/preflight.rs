@@ -111,8 +111,8 @@ impl Stage {
         view: &View,
         is_doctor: bool,
     ) -> (Result<(), (Option<SystemError>, String)>, Vec<Exchange>) {
-        let file = self.test.spec();
-        let (Some(at), true, None) = (self.first_choice(view), file.has_file(), self.test.ops()) else {
+        let file = self.plan.spec();
+        let (Some(at), true, None) = (self.first_choice(view), file.has_file(), self.plan.ops()) else {
             return (Ok(()), Vec::new());
         };
         if file.maelstrom.is_some() || file.is_driverless() {
@@ -124,10 +124,10 @@ impl Stage {
             driver: self.cluster.driver().clone(),
             at,
             // The first requests to a server are often slow.
-            timeout: self.test.load.op_timeout.0 * if must_succeed { 4 } else { 1 },
+            timeout: self.plan.load.op_timeout.0 * if must_succeed { 4 } else { 1 },
             has_versions: catalog::versions(&self.system) != Some(VersionScope::None),
             has_sessions: self.system.has_sessions(),
-            weights: self.test.load.mix.weights,
+            weights: self.plan.load.mix.weights,
             limit: if must_succeed {
                 self.scale.start_timeout() / 4
             } else {
@@ -138,13 +138,13 @@ impl Stage {
             connection: None,
             exchanges: Vec::new(),
         };
-        let result = match preflight.ask_all(&self.test.read_mode_names()).await {
+        let result = match preflight.ask_all(&self.plan.read_mode_names()).await {
             Ok(true) | Err(End::Unable) => Ok(()),
             Ok(false) => {
                 output::note("note: the system has no cas, so the workload omits it");
                 self.journal.record(Event::Adapted(Adaptation::NoCas));
-                self.test = self
-                    .test
+                self.plan = self
+                    .plan
                     .adapted(&[Adaptation::NoCas])
                     .expect("it names no fault");
                 Ok(())

@@ -21,7 +21,7 @@ use crate::cluster::deployment::Kind;
 use crate::cluster::membership::orders;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::{clocks, container, supervisor};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::TimeScale;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -36,55 +36,59 @@ use crate::{fetch, output};
 /// What the live step returns besides its record. No rule sees it.
 pub(super) struct Ended {
     /// The test as it was adapted to the system, with the program of its workload.
-    pub(super) test: Test,
+    pub(super) plan: Plan,
     /// The packets between the nodes, if `--coverage` requested them.
     pub(super) packets: Option<io::Result<CapturedSegments>>,
     pub(super) interrupts: watch::Receiver<Option<Exit>>,
 }
 
 /// What the rules need to know of this host. `faster_run` is the run that this one repeats.
-pub(super) fn setting(test: &Test, folder: &RunDirectory, faster_run: Option<&FasterRun>) -> Setting {
+pub(super) fn setting(plan: &Plan, directory: &RunDirectory, faster_run: Option<&FasterRun>) -> Setting {
     let text = |path: io::Result<PathBuf>| path.unwrap_or_default().display().to_string();
     // Building the cluster reports an invalid group.
-    let groups = test.sample_groups().unwrap_or_default().into_iter();
+    let groups = plan.sample_groups().unwrap_or_default().into_iter();
     Setting {
-        directory: text(std::path::absolute(folder.path())),
-        store: text(test.store.canonicalize()),
+        directory: text(std::path::absolute(directory.path())),
+        store: text(plan.store.canonicalize()),
         cpus: std::thread::available_parallelism().map_or(1, usize::from),
-        containers: container::observe(test),
+        containers: container::observe(plan),
         failover_groups: groups.filter(|it| it.fails_over).map(|it| it.name).collect(),
         repetition: faster_run.map(FasterRun::repetition),
     }
 }
 
 /// Creates the history and the cluster of a run, without starting anything.
-pub(super) fn stage(test: &Test, folder: &RunDirectory, journal: Arc<Journal>) -> Result<(Stage, Recorder)> {
-    let kind = Kind::of(test);
+pub(super) fn stage(
+    plan: &Plan,
+    directory: &RunDirectory,
+    journal: Arc<Journal>,
+) -> Result<(Stage, Recorder)> {
+    let kind = Kind::of(plan);
     let interrupted = interrupt::listen_in_run(!kind.is_sandboxed)
         .map_err(|error| crate::failure::host("listening for signals", &error))?;
-    let system = test.system()?;
+    let system = plan.system()?;
     let cannot_write = |path: &Path, error: io::Error| Failure::not_writable(path, &error);
-    let encoding = match test.ops() {
-        None => Encoding::Native(test.versions()?),
+    let encoding = match plan.ops() {
+        None => Encoding::Native(plan.versions()?),
         Some(_) => Encoding::Json,
     };
-    let recorder = Recorder::create(&folder.history(), &test.header(), encoding, Clock::start());
-    let recorder = recorder.map_err(|error| cannot_write(&folder.history(), error))?;
-    let (cluster, quiet) = (Arc::new((kind.build)(test, system, folder)?), Arc::default());
+    let recorder = Recorder::create(&directory.history(), &plan.header(), encoding, Clock::start());
+    let recorder = recorder.map_err(|error| cannot_write(&directory.history(), error))?;
+    let (cluster, quiet) = (Arc::new((kind.build)(plan, system, directory)?), Arc::default());
     let stage = Stage {
-        test: test.clone(),
+        plan: plan.clone(),
         system: system.clone(),
-        scale: TimeScale::of(test)?,
-        suite: Suite::start(test, &cluster, &journal, &quiet, recorder.pen().clock())?,
+        scale: TimeScale::of(plan)?,
+        suite: Suite::start(plan, &cluster, &journal, &quiet, recorder.pen().clock())?,
         quiet,
         cluster,
         pen: recorder.pen(),
-        early: Early::start(test, recorder.pen())?,
+        early: Early::start(plan, recorder.pen())?,
         journal,
         interrupted,
         progress: Progress::start(),
         client_errors: None,
-        recovering: folder.recovering(),
+        recovering: directory.recovering(),
         end_of_load: None,
     };
     Ok((stage, recorder))
@@ -93,28 +97,28 @@ pub(super) fn stage(test: &Test, folder: &RunDirectory, journal: Arc<Journal>) -
 /// Starts the cluster, executes the run, and stops the cluster. A run that `is_repetition` of a faster one is never
 /// shortened, because it must confirm that one's finding.
 pub(super) async fn record(
-    test: &Test,
-    folder: &RunDirectory,
+    plan: &Plan,
+    directory: &RunDirectory,
     journal: &Arc<Journal>,
     is_repetition: bool,
 ) -> Result<Ended> {
-    let staged = stage(test, folder, Arc::clone(journal));
+    let staged = stage(plan, directory, Arc::clone(journal));
     // Campaigns need the build also if its cluster cannot be built.
-    let identified = record_build(test, journal);
+    let identified = record_build(plan, journal);
     let (mut stage, recorder) = staged?;
     identified?;
-    stage.end_of_load = (!is_repetition).then(|| RunDirectory::end_of_load(&test.store));
+    stage.end_of_load = (!is_repetition).then(|| RunDirectory::end_of_load(&plan.store));
     let (cluster, clock, interrupts) = (
         Arc::clone(&stage.cluster),
         stage.pen.clock(),
         stage.interrupted.clone(),
     );
-    let logs = capture_logs(folder, &cluster, clock)?;
+    let logs = capture_logs(directory, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
-    let packets = capture::begin(test, clock);
-    let has_wrapper = !stage.system.spec().command.is_empty() && test.maelstrom().is_none();
+    let packets = capture::begin(plan, clock);
+    let has_wrapper = !stage.system.spec().command.is_empty() && plan.maelstrom().is_none();
     let watcher = has_wrapper.then(|| cluster.watch_closely()).transpose()?;
-    let test = stage.execute().await;
+    let plan = stage.execute().await;
     drop(watcher);
     let packets = packets.map(capture::end);
     let notes = cluster
@@ -129,23 +133,23 @@ pub(super) async fn record(
         Ok(tally) => journal.record(Event::HistoryClosed(tally)),
         Err(error) => journal.record_error(format!("the history cannot be written: {error}")),
     }
-    tear_down(&test, &cluster, logs, journal);
+    tear_down(&plan, &cluster, logs, journal);
     Ok(Ended {
-        test,
+        plan,
         packets,
         interrupts,
     })
 }
 
-fn record_build(test: &Test, journal: &Journal) -> Result<()> {
-    let system = test.system()?;
-    let output = fetch::version_output(system, test.program())?;
-    journal.record(Event::Build(crate::build::current(test, output.as_deref())?));
+fn record_build(plan: &Plan, journal: &Journal) -> Result<()> {
+    let system = plan.system()?;
+    let output = fetch::version_output(system, plan.program())?;
+    journal.record(Event::Build(crate::build::current(plan, output.as_deref())?));
     journal.record_all(fetch::checked_version(system, output.as_deref())?.map(Event::Version));
     Ok(())
 }
 
-fn tear_down(test: &Test, cluster: &Cluster, logs: Capture, journal: &Journal) {
+fn tear_down(plan: &Plan, cluster: &Cluster, logs: Capture, journal: &Journal) {
     // The teardown may read these files too.
     let corrupted_files = cluster.corrupted_files();
     // From here on, times and limits are real.
@@ -181,7 +185,7 @@ fn tear_down(test: &Test, cluster: &Cluster, logs: Capture, journal: &Journal) {
             .collect(),
         crashes,
         missing_files: (!has_started)
-            .then(|| system_files::start_error(test, &Vec::from_iter(&ended)))
+            .then(|| system_files::start_error(plan, &Vec::from_iter(&ended)))
             .flatten(),
         corrupted: corrupted.map(|node| node.to_string()).collect(),
         corrupted_files: corrupted_files.into_iter().map(corrupted_file).collect(),
@@ -202,7 +206,7 @@ fn tear_down(test: &Test, cluster: &Cluster, logs: Capture, journal: &Journal) {
     }
 }
 
-fn capture_logs(folder: &RunDirectory, cluster: &Cluster, clock: Clock) -> Result<Capture> {
+fn capture_logs(directory: &RunDirectory, cluster: &Cluster, clock: Clock) -> Result<Capture> {
     let nodes: Vec<String> = cluster.all_nodes().iter().map(ToString::to_string).collect();
     let mut files = Vec::new();
     for node in cluster.all_nodes() {
@@ -213,6 +217,6 @@ fn capture_logs(folder: &RunDirectory, cluster: &Cluster, clock: Clock) -> Resul
                 .map(|path| (node.to_string(), path)),
         );
     }
-    Capture::start(folder, &nodes, &files, clock, Limits::from_environment()?.log)
+    Capture::start(directory, &nodes, &files, clock, Limits::from_environment()?.log)
         .map_err(|error| crate::failure::host("starting to capture the logs", &error))
 }

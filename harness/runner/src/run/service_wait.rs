@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::overload::Overload;
 use crate::cluster::view::View;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::load::Load;
 use crate::recording::{Cause, Event, Journal, OVERLOAD_MAX, Pending, Recovery, Unserved};
 
@@ -83,17 +83,17 @@ impl ServiceWait<'_> {
     }
 
     /// Returns only if the host is too slow for the test, which is decided before its first fault. The result is for how long.
-    pub(super) async fn too_slow(&self, test: &Test) -> Duration {
+    pub(super) async fn too_slow(&self, plan: &Plan) -> Duration {
         let mut suspected = None;
         // An accelerated run is repeated at a lower speed instead.
-        while test.speed.is_real() && !test.is_driverless() {
+        while plan.speed.is_real() && !plan.is_driverless() {
             sleep(SAMPLE_INTERVAL).await;
             if self.load.events.get().is_some_and(Events::is_injecting)
                 || !self.journal.facts().faults.is_empty()
             {
                 break;
             }
-            let is_served = !self.is_timing_out(test);
+            let is_served = !self.is_timing_out(plan);
             suspected = match suspected.filter(|_| !is_served && !self.journal.has_crash()) {
                 Some((since, overload)) => Some((since, sample(overload).await)),
                 None => (!is_served).then(|| (Instant::now(), self.measure_overload())),
@@ -109,10 +109,10 @@ impl ServiceWait<'_> {
     }
 
     /// Whether an operation keeps timing out at a node, or timeouts leave too few successes for a pass.
-    fn is_timing_out(&self, test: &Test) -> bool {
+    fn is_timing_out(&self, plan: &Plan) -> bool {
         let cutoff_ns = self.load.pen.clock().now_ns().saturating_sub(SUSPECT_NS);
         let (_, pending) = self.load.unserved(self.cluster, self.view, cutoff_ns);
-        let is_short = !self.load.served.has(test.ok_ops_min(), test.weights());
+        let is_short = !self.load.served.has(plan.ok_ops_min(), plan.weights());
         pending
             .iter()
             .any(|it| it.failures > 0 && it.last_failure.cause == Cause::Timeout)

@@ -21,7 +21,7 @@ use crate::cluster::groups::Group;
 use crate::cluster::nodes::Cluster;
 use crate::cluster::supervisor;
 use crate::cluster::view::ask;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use splitbrain_systems::TestedSystem;
 
@@ -45,7 +45,7 @@ impl Stage {
             obstacle: Mutex::new(None),
         };
         let mut report_at = Instant::now() + real(SILENT_WAIT);
-        let formed = set_up.run(&self.test);
+        let formed = set_up.run(&self.plan);
         tokio::pin!(formed);
         loop {
             tokio::select! {
@@ -76,12 +76,12 @@ impl SetUp<'_> {
         self.obstacle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn run(&self, test: &Test) -> Result<()> {
-        let options: Vec<_> = test.settings.clone().into_iter().collect();
+    async fn run(&self, plan: &Plan) -> Result<()> {
+        let options: Vec<_> = plan.settings.clone().into_iter().collect();
         if let Some(command) =
             self.system
                 .spec()
-                .after_start_command(self.cluster.addrs(), test.seed, &options)
+                .after_start_command(self.cluster.addrs(), plan.seed, &options)
         {
             self.wait_until_listening().await?;
             let words = [command.get_program()].into_iter().chain(command.get_args());
@@ -119,7 +119,7 @@ impl SetUp<'_> {
             .iter()
             .map(|node| &self.cluster.plans()[node.index()]);
         for (index, ..) in plans
-            .flat_map(|plan| &plan.awaits)
+            .flat_map(|rendered| &rendered.awaits)
             .filter(|(.., it)| it == FORMED)
         {
             while !state_dir(NodeId(*index as u16 + 1)).join(FORMED).exists() {

@@ -11,7 +11,7 @@ use splitbrain_node::maelstrom::journal::{Record, Step};
 
 use crate::cluster::maelstrom::journal;
 use crate::config::options::ShownLogs;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::output;
 use crate::store::RunDirectory;
 
@@ -61,20 +61,20 @@ fn describe(record: &Record<'_>, shown: ShownLogs) -> Option<String> {
 }
 
 /// Shows the logs that `test` asks for while `work` runs, and then the rest of them.
-pub(super) fn show_during<T>(test: &Test, folder: &RunDirectory, work: impl FnOnce() -> T) -> T {
-    let (shown, mut tails) = (test.options.shown_logs, Vec::new());
-    for node in test.all_nodes() {
+pub(super) fn show_during<T>(plan: &Plan, directory: &RunDirectory, work: impl FnOnce() -> T) -> T {
+    let (shown, mut tails) = (plan.options.shown_logs, Vec::new());
+    for node in plan.all_nodes() {
         let tail = |path, node| Tail {
             path,
             node,
             reader: None,
             line: Vec::new(),
         };
-        tails.extend((shown.sent || shown.received).then(|| tail(journal(folder.path(), &node), None)));
+        tails.extend((shown.sent || shown.received).then(|| tail(journal(directory.path(), &node), None)));
         tails.extend(
             shown
                 .stderr
-                .then(|| tail(folder.node(&node).join("stderr.log"), Some(node))),
+                .then(|| tail(directory.node(&node).join("stderr.log"), Some(node))),
         );
     }
     if tails.is_empty() {

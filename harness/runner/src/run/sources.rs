@@ -44,7 +44,7 @@ impl Stage {
         if self.suite.is_some() {
             sources.push(Box::new(TestCommands));
         }
-        if !self.test.is_driverless() {
+        if !self.plan.is_driverless() {
             sources.push(Box::<DriverClients>::default());
         }
         sources
@@ -88,7 +88,7 @@ impl Source for TestCommands {
 
     fn poll(&mut self, stage: &Stage) -> Result<bool> {
         let ends = |suite: &Suite| {
-            suite.error().is_some() || stage.test.stops_on_violation() && suite.has_violation()
+            suite.error().is_some() || stage.plan.stops_on_violation() && suite.has_violation()
         };
         Ok(stage.suite.as_ref().is_some_and(ends))
     }
@@ -113,12 +113,12 @@ struct DriverClients {
 #[async_trait(?Send)]
 impl Source for DriverClients {
     async fn prepare(&mut self, stage: &mut Stage) -> Result<bool> {
-        Clients::start_programs(&stage.test, &stage.cluster, stage.scale.start_timeout() / 4).await;
+        Clients::start_programs(&stage.plan, &stage.cluster, stage.scale.start_timeout() / 4).await;
         Ok(true)
     }
 
     fn start(&mut self, stage: &Stage, load: &Arc<Load>) {
-        self.running = Some(Clients::start(&stage.test, &stage.system, &stage.cluster, load));
+        self.running = Some(Clients::start(&stage.plan, &stage.system, &stage.cluster, load));
     }
 
     fn poll(&mut self, _stage: &Stage) -> Result<bool> {
@@ -138,27 +138,27 @@ impl Source for DriverClients {
         let Some(mut clients) = self.stopped.take() else {
             return Ok(());
         };
-        let (view, load, test) = (ending.view, ending.load, &stage.test);
+        let (view, load, plan) = (ending.view, ending.load, &stage.plan);
         clients.retain(|client| !view.is_outside(client.node()));
         if ending.needs_evidence() && stage.journal.facts().recovery == Some(Recovery::default()) {
-            if test.options.read_cost.is_some() {
+            if plan.options.read_cost.is_some() {
                 stage.progress.phase("measuring the cost of reads");
                 let mut interrupted = stage.interrupted.clone();
                 tokio::select! {
-                    costs = read_cost::measure(test, &stage.cluster, view, &mut clients) => {
+                    costs = read_cost::measure(plan, &stage.cluster, view, &mut clients) => {
                         let costs = costs.map_err(|error| host("measuring the cost of reads", &error))?;
                         stage.journal.record(Event::ReadCosts(costs));
                     }
                     _ = interrupted.wait_for(Option::is_some) => return Ok(()),
                 }
             }
-            let keys = FinalKeys::new(&**load.generator(), test.all_nodes().len(), &test.read_modes);
+            let keys = FinalKeys::new(&**load.generator(), plan.all_nodes().len(), &plan.read_modes);
             return stage.final_reads(ending, clients, keys).await;
         }
         let has_stopped_early = stage.journal.facts().early_stop.is_some();
         if has_stopped_early
             && ending.is_healed()
-            && test.ops().is_none()
+            && plan.ops().is_none()
             && let Some(error) = stage.read_after_violation(view, clients, load).await
         {
             stage.journal.record(Event::Note(format!(

@@ -59,11 +59,11 @@ impl Stage {
 
     /// Starts the processes.
     pub(super) async fn launch(&mut self, watchers: &mut JoinSet<()>) -> Result<()> {
-        let nodes = output::plural(self.test.cluster.nodes.len() as u64, "node");
+        let nodes = output::plural(self.plan.cluster.nodes.len() as u64, "node");
         let verb = self.cluster.kind.starting;
         self.progress
-            .phase(&format!("{verb} {nodes} of {}", self.test.system));
-        maelstrom::prepare(&self.test, &self.cluster, self.pen.clock(), watchers).await?;
+            .phase(&format!("{verb} {nodes} of {}", self.plan.system));
+        maelstrom::prepare(&self.plan, &self.cluster, self.pen.clock(), watchers).await?;
         self.cluster.deployment.start(&self.cluster)
     }
 
@@ -88,7 +88,7 @@ impl Stage {
         let (mut interrupted, mut looks) = (self.interrupted.clone(), ticks());
         let (deadline, untold) = (time::sleep(self.scale.start_timeout()), time::sleep(SILENT_WAIT));
         let cluster = Arc::clone(&self.cluster);
-        let members = self.test.cluster.nodes.len();
+        let members = self.plan.cluster.nodes.len();
         let ready = async {
             view.ready().await;
             // The first node of many systems leads at once, but none can replace it before the others have joined.

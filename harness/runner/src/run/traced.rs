@@ -18,10 +18,10 @@ use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::options::ShownLogs;
+use crate::config::plan::Plan;
 use crate::config::profile::Profile;
 use crate::config::registry::Registry;
 use crate::config::secrets::Secrets;
-use crate::config::test_file::Test;
 use crate::config::{Speed, rerun};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -43,35 +43,35 @@ struct Handover {
 
 /// Executes `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
 /// clocks is not traced.
-pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
-    let is_auto = test.speed == Speed::Auto;
-    let mut speed = test.speed.resolve(Profile::of(test.system()?).first_speed)?;
+pub(super) fn run(plan: &Plan, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
+    let is_auto = plan.speed == Speed::Auto;
+    let mut speed = plan.speed.resolve(Profile::of(plan.system()?).first_speed)?;
     let mut faster_run: Option<FasterRun> = None;
     loop {
         let reporting = Reporting {
             faster_run: faster_run.as_ref(),
             ..reporting
         };
-        let test = test.at_speed(Speed::Times(speed));
-        if speed == 1 && !test.skews_virtual_clocks() {
-            return match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
+        let plan = plan.at_speed(Speed::Times(speed));
+        if speed == 1 && !plan.skews_virtual_clocks() {
+            return match enter_sandbox(&plan, used).map_err(|error| no_sandbox(&error))? {
                 Entered::Finished(code) => Ok(code),
                 Entered::Inside => Ok(inside(
-                    &test,
-                    &create_directory(&test)?,
+                    &plan,
+                    &create_directory(&plan)?,
                     reporting.faster_run,
                     Some(reporting),
                 )?
                 .into()),
             };
         }
-        let folder = create_directory(&test)?;
-        let code = match enter_sandbox(&test, used).map_err(|error| no_sandbox(&error))? {
+        let directory = create_directory(&plan)?;
+        let code = match enter_sandbox(&plan, used).map_err(|error| no_sandbox(&error))? {
             Entered::Finished(code) => code,
-            Entered::Inside => return Err(hand_over(&test, &folder, faster_run.clone())),
+            Entered::Inside => return Err(hand_over(&plan, &directory, faster_run.clone())),
         };
         // Without results, the run has printed its error or was stopped by a second signal.
-        let Ok(results) = redraw::read_results(&folder) else {
+        let Ok(results) = redraw::read_results(&directory) else {
             return Ok(code);
         };
         // Only a run that could not build its cluster has no teardown. It has printed its error too.
@@ -82,13 +82,13 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
         let is_interrupted = [Exit::Interrupted, Exit::Terminated]
             .map(ExitCode::from)
             .contains(&code);
-        let acceleration = Acceleration::stored(&folder).filter(|_| !is_interrupted);
+        let acceleration = Acceleration::stored(&directory).filter(|_| !is_interrupted);
         let repetition = acceleration.as_ref().and_then(|run| match &run.unconfirmed {
             Some(finding) => Some((1, format!("{finding} (not confirmed)"))),
             None => run.suggested_speed.zip(run.problem.clone()).filter(|_| is_auto),
         });
         let Some((acceleration, (lower, reason))) = acceleration.zip(repetition) else {
-            let exit = reporting.report(&results, &folder);
+            let exit = reporting.report(&results, &directory);
             let keeps_code = exit == Exit::Pass || results.verdict == RunVerdict::Violation;
             return Ok(if keeps_code { code } else { exit.into() });
         };
@@ -98,7 +98,7 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
             output::width(),
         ));
         faster_run = Some(FasterRun {
-            directory: folder.path().to_owned(),
+            directory: directory.path().to_owned(),
             reason,
             acceleration,
         });
@@ -106,21 +106,21 @@ pub(super) fn run(test: &Test, used: &[PathBuf], reporting: Reporting<'_>) -> Re
 }
 
 /// Executes this program again, on the virtual clock. It returns only on failure.
-fn hand_over(test: &Test, folder: &RunDirectory, faster_run: Option<FasterRun>) -> Failure {
+fn hand_over(plan: &Plan, directory: &RunDirectory, faster_run: Option<FasterRun>) -> Failure {
     let handover = serde_json::to_string(&Handover {
-        shown_logs: test.options.shown_logs,
+        shown_logs: plan.options.shown_logs,
         images: image::resolved(),
         faster_run,
     })
     .expect("it is plain data");
-    let secrets = serde_json::to_vec(test.secrets()).expect("they are plain data");
+    let secrets = serde_json::to_vec(plan.secrets()).expect("they are plain data");
     if let Err(failure) = RunDirectory::write(Path::new(SECRETS), &secrets) {
         return failure;
     }
     let mut command = Command::new("/proc/self/exe");
     command.arg0(std::env::args_os().next().unwrap_or_default());
-    command.args(["resume", "--", &handover]).arg(folder.path());
-    let error = splitbrain_clock::exec(command, Path::new(CLOCKS), test.speed.factor());
+    command.args(["resume", "--", &handover]).arg(directory.path());
+    let error = splitbrain_clock::exec(command, Path::new(CLOCKS), plan.speed.factor());
     Failure::Host {
         problem: format!("virtual clocks are unavailable: {error}"),
         fix: Some("use --speed 1 without clock faults".to_owned()),
@@ -148,14 +148,14 @@ pub fn resume(handover: &str, directory: &Path, registry: &Registry) -> Result<E
     // ps(1) would show `exe`.
     let _ = nix::sys::prctl::set_name(c"splitbrain");
     image::restore(images);
-    let folder = RunDirectory::open(directory)?;
+    let directory = RunDirectory::open(directory)?;
     let secrets =
         take_secrets().map_err(|error| crate::failure::host("reading the run's secrets", &error))?;
-    let test = Test::read(&folder.test_json(), registry)?
+    let plan = Plan::read(&directory.test_json(), registry)?
         .with_secrets(secrets)
         .showing(shown_logs)
         .with_program()?;
-    inside(&test, &folder, faster_run.as_ref(), None)
+    inside(&plan, &directory, faster_run.as_ref(), None)
 }
 
 fn take_secrets() -> io::Result<Secrets> {

@@ -13,10 +13,10 @@ use splitbrain_systems::SystemSpec;
 
 use super::RunDirectory;
 use super::secrets::UNMASKED;
+use crate::config::plan::Plan;
 use crate::config::referenced_files;
 pub use crate::config::referenced_files::StoredFile;
 use crate::config::secrets::{Secrets, references};
-use crate::config::test_file::Test;
 use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
@@ -25,11 +25,11 @@ pub const STORED: &str = "system-files.json";
 const ORIGIN: &str = ".restored-from";
 
 /// Stores the files of the run's system, if a file describes it.
-pub(crate) fn store(test: &Test, run: &RunDirectory) -> Result<()> {
-    if !test.spec().has_file() {
+pub(crate) fn store(plan: &Plan, run: &RunDirectory) -> Result<()> {
+    if !plan.spec().has_file() {
         return Ok(());
     }
-    let json = serde_json::to_vec_pretty(&collect(test)).expect("the paths come from UTF-8 text");
+    let json = serde_json::to_vec_pretty(&collect(plan)).expect("the paths come from UTF-8 text");
     RunDirectory::write(&run.path().join(STORED), &json)
 }
 
@@ -61,26 +61,26 @@ pub fn stored(run: &RunDirectory, secrets: &Secrets) -> Option<Vec<StoredFile>> 
 
 /// The files as they are now, without their secrets.
 #[must_use]
-pub fn collect(test: &Test) -> Vec<StoredFile> {
-    let own = Some(test.spec()).filter(|own| own.path().is_some());
-    let files = own.map(|own| referenced_files::collect(own, &Vec::from_iter(test.settings.clone())));
-    masked(files.unwrap_or_default(), test.secrets())
+pub fn collect(plan: &Plan) -> Vec<StoredFile> {
+    let own = Some(plan.spec()).filter(|own| own.path().is_some());
+    let files = own.map(|own| referenced_files::collect(own, &Vec::from_iter(plan.settings.clone())));
+    masked(files.unwrap_or_default(), plan.secrets())
 }
 
-fn named(spec: &SystemSpec, test: &Test) -> Vec<PathBuf> {
-    referenced_files::named(spec, &Vec::from_iter(test.settings.clone()))
+fn named(spec: &SystemSpec, plan: &Plan) -> Vec<PathBuf> {
+    referenced_files::named(spec, &Vec::from_iter(plan.settings.clone()))
 }
 
 /// The error in the configuration that explains why these nodes exited before the load, if there is one.
-pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
+pub(crate) fn start_error(plan: &Plan, exits: &[&EndedNode]) -> Option<String> {
     let output = Vec::from_iter(exits.iter().flat_map(|it| &it.last_lines));
-    if let Some(path) = missing(test, &output) {
+    if let Some(path) = missing(plan, &output) {
         return Some(format!(
             "{} does not exist; restore it, or correct the command in the system file",
             path.display()
         ));
     }
-    let original = fs::read_to_string(test.spec().folder.join(ORIGIN)).ok()?;
+    let original = fs::read_to_string(plan.spec().folder.join(ORIGIN)).ok()?;
     let exit = exits.first().filter(|_| !original.is_empty())?;
     let line = exit.last_lines.last().map(|line| format!(" (`{}`)", line.trim()));
     Some(format!(
@@ -93,15 +93,15 @@ pub(crate) fn start_error(test: &Test, exits: &[&EndedNode]) -> Option<String> {
 
 /// A file that the commands of a system name and that does not exist, if a failed node has reported that. The paths of a
 /// container are not those of the host.
-fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
+fn missing(plan: &Plan, output: &[&String]) -> Option<PathBuf> {
     const ERRORS: [&str; 4] = ["no such file", "not found", "cannot find", "unable to access"];
-    let spec = Some(test.spec()).filter(|spec| !spec.has_containers())?;
+    let spec = Some(plan.spec()).filter(|spec| !spec.has_containers())?;
     let commands = spec.processes.iter().map(|it| &it.command).chain([&spec.command]);
     let words = commands
         .flatten()
-        .chain(test.settings.values())
+        .chain(plan.settings.values())
         .map(PathBuf::from);
-    let named = named(spec, test).into_iter().map(|path| spec.folder.join(path));
+    let named = named(spec, plan).into_iter().map(|path| spec.folder.join(path));
     let errors = output
         .iter()
         .filter(|line| ERRORS.iter().any(|it| line.to_lowercase().contains(it)));
@@ -123,12 +123,12 @@ fn missing(test: &Test, output: &[&String]) -> Option<PathBuf> {
 /// # Errors
 /// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
 /// [`Failure::Usage`] if the value of a secret is missing.
-pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()> {
-    let (mut spec, Some(files)) = (test.spec().clone(), stored(run, test.secrets())) else {
-        return test.secret_values("").map(drop);
+pub fn restore(plan: &mut Plan, run: &RunDirectory, parent: &Path) -> Result<()> {
+    let (mut spec, Some(files)) = (plan.spec().clone(), stored(run, plan.secrets())) else {
+        return plan.secret_values("").map(drop);
     };
     // The other files are only mentioned by these, and may be unnecessary.
-    let mut needed = named(&spec, test);
+    let mut needed = named(&spec, plan);
     needed.retain(|path| files.iter().any(|it| it.path == *path));
     let Some(missing) = needed
         .iter()
@@ -136,7 +136,7 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
         .chain(spec.path().map(|_| spec.folder.clone()))
         .find(|it| !it.exists())
     else {
-        return test.secret_values("").map(drop);
+        return plan.secret_values("").map(drop);
     };
     let mut usable = Vec::new();
     for file in files {
@@ -167,7 +167,7 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
             spec.folder.display()
         )));
     }
-    insert_secrets(&mut usable, test)?;
+    insert_secrets(&mut usable, plan)?;
     let has_started = run.read_results().is_ok_and(|it| it.load_end_ns.is_some());
     let origin = if has_started {
         spec.folder.display().to_string()
@@ -195,14 +195,14 @@ pub fn restore(test: &mut Test, run: &RunDirectory, parent: &Path) -> Result<()>
     if let Some(workload) = spec.workload_file() {
         crate::output::note(&format!("note: the workload is {}", workload.display()));
     }
-    *test = test.with_spec(spec);
+    *plan = plan.with_spec(spec);
     Ok(())
 }
 
 /// Replaces the references in the files of a test with their values, and marks the files as secret if there were any.
-fn insert_secrets(files: &mut Vec<StoredFile>, test: &Test) -> Result<()> {
+fn insert_secrets(files: &mut Vec<StoredFile>, plan: &Plan) -> Result<()> {
     let texts = String::from_iter(files.iter().filter_map(|file| file.text.as_deref()));
-    let values = test.secret_values(&texts)?;
+    let values = plan.secret_values(&texts)?;
     for text in files.iter_mut().filter_map(|file| file.text.as_mut()) {
         *text = references::substituted(text, &values);
     }
@@ -245,14 +245,14 @@ fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
 ///
 /// # Errors
 /// If it cannot be written.
-pub fn keep_system(test: &mut Test, folder: &Path) -> Result<()> {
+pub fn keep_system(plan: &mut Plan, folder: &Path) -> Result<()> {
     // A system of the catalog keeps its name, by which commands and failure signatures refer to it.
-    if let Some(mut spec) = Some(test.spec()).filter(|spec| spec.path().is_some()).cloned() {
+    if let Some(mut spec) = Some(plan.spec()).filter(|spec| spec.path().is_some()).cloned() {
         let path = folder.join("system.toml");
         fs::create_dir_all(folder).map_err(|error| Failure::not_writable(folder, &error))?;
         RunDirectory::write(&path, spec.to_toml().as_bytes())?;
         spec.file = path;
-        *test = test.with_spec(spec);
+        *plan = plan.with_spec(spec);
     }
     Ok(())
 }
@@ -264,7 +264,7 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::referenced_files::FILE_MAX;
 
     #[test]
@@ -276,13 +276,13 @@ mod tests {
         fs::write(dir.path().join("system.toml"), system).unwrap();
         fs::write(dir.path().join("node.sh"), format!("login {secret}")).unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
         fs::write(run.nemesis(), "").unwrap();
-        store(&test, &run).unwrap();
+        store(&plan, &run).unwrap();
         Variables::default().render("{{ secret('PATH') }}").unwrap();
         crate::store::secrets::erase(&run).unwrap();
-        for files in [stored(&run, test.secrets()).unwrap(), collect(&test)] {
+        for files in [stored(&run, plan.secrets()).unwrap(), collect(&plan)] {
             assert_eq!(files[0].text.as_deref(), Some("login [secret]"));
         }
     }
@@ -313,8 +313,7 @@ mod tests {
             "splitbrain run --system {}/system.toml --option config=b.conf",
             dir.path().display()
         );
-        let files =
-            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
+        let files = collect(&configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap());
         let found: Vec<_> = (files.iter())
             .map(|file| (file.path.to_str().unwrap(), file.text.is_some()))
             .collect();
@@ -330,14 +329,14 @@ mod tests {
         fs::write(dir.path().join("system.toml"), system).unwrap();
         fs::write(dir.path().join("bin/node.sh"), "#!/bin/sh\necho stored").unwrap();
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
-        store(&test, &run).unwrap();
+        store(&plan, &run).unwrap();
         let directory = || {
-            let mut test = test.clone();
-            restore(&mut test, &run, run.path()).map(|()| test.spec().folder.clone())
+            let mut plan = plan.clone();
+            restore(&mut plan, &run, run.path()).map(|()| plan.spec().folder.clone())
         };
-        assert_eq!(directory().unwrap(), test.spec().folder);
+        assert_eq!(directory().unwrap(), plan.spec().folder);
         fs::remove_file(dir.path().join("bin/node.sh")).unwrap();
         let script = directory().unwrap().join("bin/node.sh");
         assert_eq!(
@@ -360,7 +359,7 @@ mod tests {
         }
         let files = serde_json::json!([{"path": "bin/node.sh", "bytes": 0, "text": ""}, {"path": "server", "bytes": 9}]);
         fs::write(run.path().join(STORED), files.to_string()).unwrap();
-        let mut restored = test.clone();
+        let mut restored = plan.clone();
         restore(&mut restored, &run, run.path()).unwrap();
         let server = restored.spec().folder.join("server");
         assert!(!server.exists());
@@ -387,8 +386,7 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let files =
-            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
+        let files = collect(&configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap());
         assert_eq!(
             Vec::from_iter(files.iter().map(|it| &it.path)),
             [
@@ -414,8 +412,7 @@ mod tests {
             fs::write(dir.path().join(name), text).unwrap();
         }
         let line = format!("splitbrain run --system {}/system.toml", dir.path().display());
-        let files =
-            collect(&configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap());
+        let files = collect(&configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap());
         let has_text: Vec<bool> = files.iter().map(|file| file.text.is_some()).collect();
         assert_eq!(has_text, [true, true, false]);
     }

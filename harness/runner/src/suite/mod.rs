@@ -16,8 +16,8 @@ use std::thread::{self, JoinHandle};
 pub(crate) use ledger::{ALWAYS, FORBIDDEN_LOG};
 
 use crate::cluster::nodes::Cluster;
+use crate::config::plan::Plan;
 use crate::config::suite::Settings;
-use crate::config::test_file::Test;
 use crate::failure::{Result, host};
 use crate::faults::quiet::Quiet;
 use crate::history::Clock;
@@ -56,7 +56,7 @@ pub(crate) struct Suite {
 impl Suite {
     /// Starts watching the nodes' output, if the system has a suite.
     pub(crate) fn start(
-        test: &Test,
+        test: &Plan,
         cluster: &Arc<Cluster>,
         journal: &Arc<Journal>,
         quiet: &Arc<Quiet>,

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::process::{Process, STEP_TIMEOUT};
-use crate::store::secrets::masked_data;
+use crate::masking::masked_data;
 use crate::workload::ops::{Effect, Op};
 use crate::workload::{OpGenerator, Thread};
 

@@ -12,11 +12,11 @@ use splitbrain_isolation::Level;
 use splitbrain_node::maelstrom::MaelstromArgs;
 
 use super::serve::{ServeArgs, serve};
+use crate::config::plan::node_names;
 use crate::config::{self, catalog};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
-use crate::test_file::node_names;
+use crate::options::Options;
 use crate::units::{Span, SpanRange};
 use crate::workload::Weights;
 use crate::{output, run};
@@ -107,7 +107,7 @@ fn repeat(count: u32) -> Result<ExitCode> {
     Ok(Exit::Pass.into())
 }
 
-fn options(args: &TestArgs, registry: &Registry) -> Result<TestOptions> {
+fn options(args: &TestArgs, registry: &Registry) -> Result<Options> {
     let (nodes, first_node) = nodes(args)?;
     let workload = registry.workload(&args.workload)?;
     let model = workload.ops.map(|ops| ops.model);
@@ -146,7 +146,7 @@ fn options(args: &TestArgs, registry: &Registry) -> Result<TestOptions> {
         false => None,
     };
     let file = system_file::write(args, (nodes, first_node), claim, registry)?;
-    Ok(TestOptions {
+    Ok(Options {
         system: Some(file.to_string_lossy().into_owned()),
         name: file
             .parent()
@@ -164,7 +164,7 @@ fn options(args: &TestArgs, registry: &Registry) -> Result<TestOptions> {
         fault_gap: interval,
         time_limit: Some(Span::seconds(args.time_limit.into())),
         store: Some(args.store.clone()),
-        ..TestOptions::default()
+        ..Options::default()
     })
 }
 

@@ -21,12 +21,12 @@ use self::search::Search;
 use self::tester::{Observed, Tester};
 use crate::assess::stored;
 use crate::bugs::choose_bug;
+use crate::config::plan::Plan;
 use crate::executor::Batches;
 use crate::executor::status::Status;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::store::{RunDirectory, new_entry};
-use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
 use crate::{output, repro};
@@ -129,7 +129,7 @@ pub fn bisect(options: &BisectOptions, registry: &Registry) -> Result<Exit> {
 }
 
 /// Rejects the systems that a build command cannot replace.
-fn check_system(test: &Test) -> Result<()> {
+fn check_system(test: &Plan) -> Result<()> {
     let problem = match test.spec() {
         spec if spec.is_external() => "is an existing cluster; give a run whose nodes Splitbrain starts",
         _ if test.system()?.is_bundled() => {

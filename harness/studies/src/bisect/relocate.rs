@@ -5,11 +5,11 @@ use std::path::Path;
 use toml::Value;
 
 use super::git::Repository;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::output;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 
 /// Replaces the paths of one checkout with those of another.
 pub(super) struct Relocation {
@@ -56,8 +56,8 @@ impl Relocation {
 
 /// Relocates the options of a test, and rewrites its system file, which must be a copy.
 pub(super) fn relocate(
-    test: &Test,
-    options: &mut TestOptions,
+    test: &Plan,
+    options: &mut Options,
     repository: &Repository,
     bad: &str,
     worktree: &Path,

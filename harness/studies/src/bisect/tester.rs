@@ -17,14 +17,14 @@ use super::relocate::Relocation;
 use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
 use crate::bugs::{Occurrence, Replay, Symptom};
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::merged::Merged;
 use crate::output;
-use crate::test_file::Test;
 
 /// How often a build is checked for a signal and for the end of the budget.
 const POLL: Duration = Duration::from_millis(100);
@@ -84,7 +84,7 @@ pub(super) struct Tester<'a> {
     pub(super) repository: &'a Repository,
     pub(super) directory: &'a Path,
     pub(super) build_command: &'a str,
-    pub(super) options: TestOptions,
+    pub(super) options: Options,
     pub(super) bug: Bug,
     /// The commit of `--good`.
     pub(super) good: &'a str,

@@ -128,7 +128,7 @@ pub fn write(run: &RunDirectory, registry: &Registry) -> Result<PathBuf> {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
     #[test]
     fn an_archive_has_no_data_no_links_no_sockets_and_no_secrets() {
@@ -138,7 +138,7 @@ mod tests {
         let text = "name = 'a'\ncommand = ['serve', '--token=damson-1']\nread-mode = [{ name = 'any' }]";
         fs::write(&system, text).unwrap();
         let line = format!("splitbrain run --system {}", system.display());
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         // Earlier releases stored the secret.
         fs::write(run.test_json(), serde_json::to_string(&*test).unwrap()).unwrap();
         for file in [

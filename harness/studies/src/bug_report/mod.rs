@@ -19,6 +19,7 @@ use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
 
 use crate::assess;
+use crate::config::plan::Plan;
 use crate::executor::parse_json;
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
@@ -27,7 +28,6 @@ use crate::report::redraw::redraw;
 use crate::repro::Attempt;
 use crate::store::RunDirectory;
 use crate::system_files::{self, StoredFile};
-use crate::test_file::Test;
 use crate::workload::ops::OWN_RULE;
 use reproduction::{files, portable_upgrade, steps, without_directory};
 use splitbrain_runner::config::registry::Registry;
@@ -54,7 +54,7 @@ struct Extras {
 }
 
 /// The test of a run without secrets, also if an earlier release has stored them.
-fn masked_test(directory: &RunDirectory, registry: &Registry) -> Result<Test> {
+fn masked_test(directory: &RunDirectory, registry: &Registry) -> Result<Plan> {
     let mut test = splitbrain_runner::read_plan(&directory, registry)?;
     // The values of its references are masked too, if this machine has them.
     drop(test.clone().unmasked());
@@ -139,7 +139,7 @@ fn shrinking(shrunk: &serde_json::Value) -> Option<String> {
     })
 }
 
-fn report(test: &Test, results: &RunResults, claim: Option<&Claim>, extras: &Extras) -> String {
+fn report(test: &Plan, results: &RunResults, claim: Option<&Claim>, extras: &Extras) -> String {
     // A violation that is found by querying the nodes, such as a failure to recover, has no counterexample.
     let example = results.counterexample.as_ref();
     let of_claim = |claim: &Claim| match results.assertions.iter().find(|it| it.title() == claim.read_mode) {
@@ -230,7 +230,7 @@ fn first_sentence(reason: &str) -> &str {
     reason.split("; ").next().unwrap_or(reason)
 }
 
-fn expected_behavior(test: &Test, claim: &Claim) -> String {
+fn expected_behavior(test: &Plan, claim: &Claim) -> String {
     if let Some(rule) = test
         .ops()
         .and_then(|ops| ops.model.rule())
@@ -323,7 +323,7 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: 
     text
 }
 
-fn environment(test: &Test, results: &RunResults) -> String {
+fn environment(test: &Plan, results: &RunResults) -> String {
     let system = test.system().ok();
     let printed = results.build.as_ref().and_then(|it| it.version.as_ref());
     let version = match (
@@ -420,7 +420,7 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
     fn op(text: &str, start_ms: u64, end_ms: Option<u64>, culprit: bool) -> CounterexampleOp {
         CounterexampleOp {
@@ -441,7 +441,7 @@ mod tests {
     fn a_report_is_self_contained() {
         let line =
             "splitbrain run --nodes 3 --seed 5 --store /home/me/secret --option binary=/bin/sh --system etcd";
-        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
         let example = Counterexample {
             read_mode: "log".to_owned(),
             model: "linearizable".to_owned(),
@@ -546,7 +546,7 @@ mod tests {
     #[test]
     fn the_system_file_of_an_upgrade_is_requested() {
         let test = configure(
-            TestOptions::from_command("splitbrain run --seed 5").unwrap(),
+            Options::from_command("splitbrain run --seed 5").unwrap(),
             &Registry::default(),
         )
         .unwrap();

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use splitbrain_systems::SystemSpec;
 
 use super::archive::NAME;
+use crate::config::plan::Plan;
 use crate::config::secrets::references;
 use crate::output::{markdown_block, markdown_code};
 use crate::system_files::StoredFile;
-use crate::test_file::Test;
 use crate::{rerun, schedule_file};
 
 /// The size limit of the system file and of the schedule in a report, in bytes.
@@ -19,12 +19,12 @@ const SYSTEM_FILE: &str = "system.toml";
 const SCHEDULE_FILE: &str = "schedule.toml";
 
 /// Whether the system is the user's own. Every Splitbrain has the files of the catalog.
-fn has_own_file(test: &Test) -> bool {
+fn has_own_file(test: &Plan) -> bool {
     test.spec().path().is_some()
 }
 
 /// The command that reproduces the run, without the store and the directories of this machine.
-pub(super) fn steps(test: &Test, scripts: &[StoredFile]) -> String {
+pub(super) fn steps(test: &Plan, scripts: &[StoredFile]) -> String {
     let mut files = Vec::new();
     let arguments = test.options.arguments().into_iter();
     let arguments: Vec<(&str, String)> = arguments
@@ -53,7 +53,7 @@ pub(super) fn steps(test: &Test, scripts: &[StoredFile]) -> String {
 }
 
 /// A paragraph that names the values which a reproduction needs, if there are any.
-fn needed_secrets(test: &Test, scripts: &[StoredFile]) -> String {
+fn needed_secrets(test: &Plan, scripts: &[StoredFile]) -> String {
     let text = test.to_json() + &String::from_iter(scripts.iter().filter_map(|file| file.text.as_deref()));
     let names = references::names(&text);
     if names.is_empty() {
@@ -100,7 +100,7 @@ pub(super) fn without_directory(value: &str, files: &mut Vec<String>) -> String 
 
 /// The files that the command needs: the system file, the files that it names, and the schedule.
 /// The `scripts` are original if they were copied when the run started.
-pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> String {
+pub(super) fn files(test: &Plan, scripts: &[StoredFile], are_original: bool) -> String {
     let toml = |name: &str, text: String| StoredFile {
         path: name.into(),
         bytes: text.len() as u64,
@@ -146,7 +146,7 @@ pub(super) fn files(test: &Test, scripts: &[StoredFile], are_original: bool) -> 
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use splitbrain_runner::config::registry::Registry;
 
     #[test]
@@ -157,7 +157,7 @@ mod tests {
             "name = 'mine'\ncommand = ['sh', '-----BEGIN PRIVATE KEY-----']\nread-mode = [{ name = 'any' }]";
         std::fs::write(&path, system).unwrap();
         let line = format!("splitbrain run --system {}", path.display());
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let text = steps(&test, &[]) + &files(&test.masked(), &[], true);
         assert!(
             text.contains("export SPLITBRAIN_SECRET_PRIVATE_KEY=VALUE\n") && !text.contains("BEGIN"),

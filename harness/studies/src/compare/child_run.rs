@@ -9,13 +9,13 @@ use splitbrain_reports::comparison::Run;
 use splitbrain_reports::results::RunVerdict;
 
 use super::plan::PlannedRun;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::executor::stalls::repeat_if_stalled;
 use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
 use crate::merged::Merged;
 use crate::store::{ComparisonDirectory, RunDirectory};
-use crate::test_file::Test;
 
 /// By system, what its runs observed.
 pub(super) type Assessments = BTreeMap<String, Merged>;
@@ -78,7 +78,7 @@ impl ChildRun {
     }
 
     /// Its entry in `comparison.json`.
-    pub(super) fn summary(&self, contestant: &str, test: &Test, comparison: &ComparisonDirectory) -> Run {
+    pub(super) fn summary(&self, contestant: &str, test: &Plan, comparison: &ComparisonDirectory) -> Run {
         let mut run = Run {
             contestant: contestant.to_owned(),
             voters: test.layout().voters as u64,
@@ -127,7 +127,7 @@ impl From<Result<Finished>> for ChildRun {
 impl PlannedRun {
     /// The command that executes it, and keeps it in `store`.
     pub(super) fn command(&self, store: &Path) -> Result<Command> {
-        test_command(&TestOptions {
+        test_command(&Options {
             store: Some(store.to_owned()),
             ..self.test.options.clone()
         })

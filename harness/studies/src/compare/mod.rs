@@ -37,13 +37,13 @@ use self::headline::verdict;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
+use crate::config::plan::Plan as RunPlan;
 use crate::executor::{Batches, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::run;
 use crate::store::{self, ComparisonDirectory, RunDirectory};
-use crate::test_file::Test;
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
 

@@ -11,7 +11,7 @@ use super::contestants::Entrant;
 use super::plan::{Plan, PlannedRun};
 use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
 use crate::executor::stalls::is_stalled;
 use crate::executor::test_command;
 use crate::executor::{Batches, Stored};
@@ -143,7 +143,7 @@ fn measure_once(
         &file,
         schedule_file::to_toml(&schedule, &[], run.test.first_node()).as_bytes(),
     )?;
-    let options = TestOptions {
+    let options = Options {
         time_limit: Some(calibrate::LOAD),
         store: Some(store.clone()),
         ..run.test.options_for_schedule(Some(file.clone()))

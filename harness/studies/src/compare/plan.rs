@@ -13,11 +13,11 @@ use super::scenarios::Scenario;
 use crate::catalog;
 use crate::claims;
 use crate::config;
+use crate::config::plan::Plan as RunPlan;
 use crate::failure::{Failure, Result};
 use crate::names;
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::output;
-use crate::test_file::Test;
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{Weights, Workload};
 use splitbrain_runner::config::registry::Registry;
@@ -84,7 +84,7 @@ pub(super) struct PlannedRun {
     /// Which of its shapes.
     pub(super) shape: usize,
     /// The run itself; its store is set when the comparison's folder is there.
-    pub(super) test: Test,
+    pub(super) test: RunPlan,
 }
 
 impl ComparisonOptions {
@@ -317,7 +317,7 @@ impl ComparisonOptions {
             _ => self.concurrency,
         };
         let run = |(entrant, of_entrant, modes): &(usize, &Entrant, Vec<OfferedMode>)| {
-            let options = TestOptions {
+            let options = Options {
                 concurrency,
                 option: equalizing(of_entrant, entrants),
                 speed: self.speed,
@@ -332,7 +332,7 @@ impl ComparisonOptions {
                     high: Span::millis(high_ms),
                 });
                 test = config::configure(
-                    TestOptions {
+                    Options {
                         fault_time,
                         ..options
                     },
@@ -349,8 +349,8 @@ impl ComparisonOptions {
     }
 
     /// One run. Everything that decides load and faults is the same for all entrants.
-    fn run_options(&self, entrant: &Entrant, modes: &[OfferedMode], shape: Shape, seed: u64) -> TestOptions {
-        TestOptions {
+    fn run_options(&self, entrant: &Entrant, modes: &[OfferedMode], shape: Shape, seed: u64) -> Options {
+        Options {
             system: Some(catalog::reference(&entrant.system)),
             mutant: entrant
                 .mutant
@@ -380,7 +380,7 @@ impl ComparisonOptions {
             seed: Some(seed),
             name: Some(format!("{}-{}", entrant.file_name(), shape.file_name())),
             store: Some(self.store.clone()),
-            ..TestOptions::default()
+            ..Options::default()
         }
     }
 }

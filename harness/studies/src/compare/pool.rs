@@ -21,12 +21,12 @@ use crate::check::results;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::config::defaults::OK_OPS_MIN;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::load::Latencies;
 use crate::report::quorums::Cuts;
 use crate::store::RunDirectory;
 use crate::store::compaction;
-use crate::test_file::Test;
 use crate::units::Span;
 
 /// Points of a curve that are kept: more than a plot can show.
@@ -114,7 +114,7 @@ impl Pool {
     /// [`Failure::Host`] if its history cannot be read.
     pub(super) fn add(
         &mut self,
-        test: &Test,
+        test: &Plan,
         voters: usize,
         folder: &RunDirectory,
         results: &RunResults,
@@ -189,7 +189,7 @@ impl Pool {
     }
 
     /// Adds only the violated claims of a run.
-    pub(super) fn add_violations(&mut self, test: &Test, results: &RunResults, report: &str) {
+    pub(super) fn add_violations(&mut self, test: &Plan, results: &RunResults, report: &str) {
         let example = |ops| Example {
             seed: test.seed,
             report: Some(report.to_owned()),
@@ -241,7 +241,7 @@ impl Pool {
     /// Adds the latencies and the lost writes of a history, or of some of its keys, and counts its `ok_reads` by read mode.
     fn add_ops(
         &mut self,
-        test: &Test,
+        test: &Plan,
         history: &History,
         versions: VersionScope,
         load_end_ns: u64,

@@ -16,7 +16,8 @@ use tokio::process::Child;
 use tokio::sync::watch;
 
 use crate::assess::acceleration::{Acceleration, FasterRun};
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
@@ -24,7 +25,6 @@ use crate::fetch::image::{IMAGES, MAX_LAYER};
 use crate::fetch::{ALLOW_UNPINNED, CACHE};
 use crate::rerun;
 use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
-use crate::test_file::Test;
 
 /// How many lines of a failed child's output an error quotes.
 const LINES_QUOTED: usize = 5;
@@ -81,7 +81,7 @@ pub(crate) fn run_command() -> Result<Command> {
 }
 
 /// The command that runs with these options.
-pub(crate) fn test_command(options: &TestOptions) -> Result<Command> {
+pub(crate) fn test_command(options: &Options) -> Result<Command> {
     let mut command = run_command()?;
     command.args(options.words());
     Ok(command)

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use splitbrain_reports::results::RunResults;
 
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
 use crate::rerun;
 use crate::schedule_file;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use splitbrain_runner::config::registry::Registry;
 
 /// The faults as they were scheduled. `schedule.toml` names the nodes that they affected instead.
@@ -107,9 +107,9 @@ pub(crate) fn update_paths(
     directory: &Path,
     shrunk_from: Option<PathBuf>,
     registry: &Registry,
-) -> Result<(RunDirectory, Test)> {
+) -> Result<(RunDirectory, Plan)> {
     let run = RunDirectory::open(directory)?;
-    let mut test = Test::read(&run.test_json(), registry)?;
+    let mut test = Plan::read(&run.test_json(), registry)?;
     if shrunk_from.is_some() {
         // The copy that its trials used is removed with them.
         crate::system_files::keep_system(&mut test, directory)?;

@@ -11,12 +11,12 @@ use super::untested::UNTESTED_FAULTS;
 use super::{HuntOptions, effort, findings, observed, omitted, report, simulator, swarm};
 use crate::bugs::Checks;
 use crate::config::Speed;
+use crate::config::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use crate::units::Span;
 use splitbrain_runner::config::registry::Registry;
 

@@ -362,16 +362,16 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::hunt::strategy::select;
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
-    fn assert_accepted(field: &Field, trial: &Trial) -> crate::test_file::Test {
+    fn assert_accepted(field: &Field, trial: &Trial) -> crate::config::plan::Plan {
         let directory = tempfile::tempdir().unwrap();
         let arguments = trial
             .arguments(&directory.path().join("faults.toml"), 1)
             .unwrap()
             .join(" ");
         let command = format!("splitbrain run --system {} {arguments}", field.system.name());
-        configure(TestOptions::from_command(&command).unwrap(), &Registry::default())
+        configure(Options::from_command(&command).unwrap(), &Registry::default())
             .unwrap_or_else(|error| panic!("{}: {command}: {error}", trial.strategy))
     }
 

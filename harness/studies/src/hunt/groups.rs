@@ -12,8 +12,8 @@ use super::loads::Load;
 use super::pacing::Times;
 use super::trial::Trial;
 use crate::config::fault_names::ChosenFaults;
+use crate::config::plan::Plan;
 use crate::failure::Result;
-use crate::test_file::Test;
 use crate::workload::Random;
 
 /// The name of these runs.
@@ -28,7 +28,7 @@ const TURNS: usize = 3;
 
 pub(super) struct Groups {
     /// The cluster, with the faults that these runs have.
-    test: Test,
+    test: Plan,
     faults: ChosenFaults,
     /// The groups with their peers, once a run has observed them.
     observed: Vec<GroupRecord>,
@@ -56,7 +56,7 @@ fn request(variant: FaultSpec) -> String {
 
 impl Groups {
     /// `None` for a cluster of one group without requested scopes. Fails if one of the `variants` is impossible.
-    pub(super) fn new(test: Test, field: &Field, variants: BTreeSet<FaultSpec>) -> Result<Option<Self>> {
+    pub(super) fn new(test: Plan, field: &Field, variants: BTreeSet<FaultSpec>) -> Result<Option<Self>> {
         let is_requested = variants.iter().any(is_exclusive);
         let kinds = field.kinds.iter().map(|(kind, _)| *kind);
         let faults = ChosenFaults {
@@ -208,13 +208,13 @@ fn episodes(schedule: &Schedule) -> VecDeque<Schedule> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn a_request_is_untested_until_its_own_fault_has_an_effect_in_a_complete_run() {
         let field = Field::unrestricted("mongodb-sharded");
-        let options = TestOptions::from_command("splitbrain run --system mongodb-sharded").unwrap();
+        let options = Options::from_command("splitbrain run --system mongodb-sharded").unwrap();
         let test = crate::config::configure(options, &Registry::default()).unwrap();
         let variants = Registry::default()
             .faults(&["kill:wipe@shard-a".to_owned()])
@@ -252,7 +252,7 @@ mod tests {
     fn the_first_runs_cover_each_group_with_valid_schedules() {
         let field = Field::unrestricted("mongodb-sharded");
         let test = crate::config::configure(
-            TestOptions::from_command("splitbrain run --system mongodb-sharded").unwrap(),
+            Options::from_command("splitbrain run --system mongodb-sharded").unwrap(),
             &Registry::default(),
         );
         let mut groups = Groups::new(test.unwrap(), &field, BTreeSet::new())

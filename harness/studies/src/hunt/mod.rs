@@ -59,7 +59,7 @@ use crate::config::default_faults::ALL_FAULTS;
 use crate::config::{self, Speed, draw_seed};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::output;
 use crate::store::{self, new_entry};
 use crate::time_scale::{Failover, TimeScale};
@@ -192,9 +192,9 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     };
     let strategies = strategy::select(&options.strategy, options.crash_points)?;
     let pieces = options.option.iter().flat_map(|text| text.split(','));
-    let settings = TestOptions {
+    let settings = Options {
         option: pieces.map(str::to_owned).collect(),
-        ..TestOptions::default()
+        ..Options::default()
     }
     .with_literal_commas();
     let program = settings
@@ -240,7 +240,7 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     let plain = plain_name(&subject);
     let named_system = asked_for.filter(|_| named.is_none()).unwrap_or(system.name());
     let test = config::configure(
-        TestOptions {
+        Options {
             system: Some(named_system.to_owned()),
             nodes: Some(field.sizes[0]),
             workload: field.usual_workload(registry).map(|it| it.name.to_owned()),

@@ -238,10 +238,10 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
 
     fn pacing(system: &str) -> (Pacing, Field) {
-        let options = TestOptions::from_command(&format!("splitbrain run --system {system}")).unwrap();
+        let options = Options::from_command(&format!("splitbrain run --system {system}")).unwrap();
         let scale = TimeScale::of(&configure(options, &Registry::default()).unwrap()).unwrap();
         let field = Field {
             kinds: vec![(FaultKind::Kill, 1)],

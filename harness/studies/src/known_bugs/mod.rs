@@ -336,7 +336,7 @@ fn prose(found: &Found, width: usize) -> String {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::samples;
 
     #[test]
@@ -356,8 +356,7 @@ mod tests {
                 assert!(is_released || version == INSTALLED, "{name}");
                 let options = [bug.options, told].concat().join(" ");
                 let line = format!("splitbrain run --system={name} {options}{faults}");
-                let test =
-                    configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+                let test = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
                 assert_eq!(test.system, name);
             }
         }

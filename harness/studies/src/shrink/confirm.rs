@@ -142,7 +142,7 @@ pub(super) mod tests {
     use crate::config::configure;
     use crate::exit::Exit;
     use crate::failure::Result;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::shrink::bug::Bug;
     use crate::shrink::player::{Play, Played};
     use crate::shrink::progress::Progress;
@@ -306,7 +306,7 @@ pub(super) mod tests {
         interrupted_after: u32,
         store: Option<&Path>,
     ) -> Option<(End, Trials)> {
-        let test = configure(TestOptions::from_command(command).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(command).unwrap(), &Registry::default()).unwrap();
         let whole = Setup::new(&test, test.faults.schedule.clone());
         let fake = Fake {
             store: store.map(Path::to_owned),
@@ -394,9 +394,9 @@ pub(super) mod tests {
 
     #[test]
     fn a_whole_that_never_fails_smaller_stays_as_it_is() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let rate = |setup: &Setup| {
-            let whole = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+            let whole = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
             let is_whole = (setup.schedule(), setup.voters())
                 == (
                     &whole.faults.schedule.clone().without_waits(),

@@ -101,13 +101,13 @@ fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>, has_lost_service: bo
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn the_named_fault_is_tried_alone_and_repeated_before_the_start_of_the_run() {
         let command = "splitbrain run --nemesis partition,kill --time-limit 60s --seed 9";
-        let test = configure(TestOptions::from_command(command).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(command).unwrap(), &Registry::default()).unwrap();
         let (whole, fault) = (
             Setup::new(&test, test.faults.schedule.clone()),
             &test.faults.schedule.events[2],

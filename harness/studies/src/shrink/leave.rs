@@ -11,6 +11,7 @@ use super::stored::Stored;
 use super::target::Target;
 use super::tidy;
 use super::trial::Trials;
+use crate::config::plan::Plan;
 use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::output;
@@ -18,7 +19,6 @@ use crate::report::redraw::redraw;
 use crate::report::write::store_results;
 use crate::rerun;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use splitbrain_runner::config::registry::Registry;
 
 /// The record of how a run was made smaller, in its folder.
@@ -54,7 +54,7 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found, registry: &Re
     Ok(shrunk)
 }
 
-fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Test) -> Shrunk {
+fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Plan) -> Shrunk {
     let trials = &found.trials;
     let subject = match &test.mutant {
         Some(mutant) => format!("{}/{mutant}", test.system),

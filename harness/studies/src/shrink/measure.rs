@@ -180,14 +180,14 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::shrink::bug::tests::bug;
     use crate::shrink::target::Target;
     use crate::shrink::target::tests::{breaking, target};
 
     fn run(number: u32, targets: &[Target]) -> Best {
         let test = configure(
-            TestOptions::from_command("splitbrain run --seed 1").unwrap(),
+            Options::from_command("splitbrain run --seed 1").unwrap(),
             &Registry::default(),
         )
         .unwrap();

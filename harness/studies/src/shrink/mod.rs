@@ -53,12 +53,12 @@ use self::stored::Stored;
 use self::trial::{Bench, Trials};
 use crate::bugs::choose_bug;
 use crate::config::Speed;
+use crate::config::plan::Plan;
 use crate::executor::status::roughly;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{self, new_entry};
-use crate::test_file::Test;
 use crate::units::Span;
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
@@ -419,13 +419,13 @@ mod tests {
     use super::trial::Best;
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::samples;
 
     #[test]
     fn a_failure_that_is_rare_under_acceleration_is_shrunk_at_speed_one() {
         let test = configure(
-            TestOptions::from_command("splitbrain run").unwrap(),
+            Options::from_command("splitbrain run").unwrap(),
             &Registry::default(),
         )
         .unwrap();

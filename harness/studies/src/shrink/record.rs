@@ -10,10 +10,10 @@ use splitbrain_reports::results::RunResults;
 
 use super::rule::Tally;
 use super::target::Target;
+use crate::config::plan::Plan;
 use crate::executor::status::roughly;
 use crate::output::{self, Table, wrap};
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 
 /// Stands for a size that a run does not have.
 const UNKNOWN: &str = "?";
@@ -47,7 +47,7 @@ pub struct Size {
 
 impl Size {
     /// Of a run that was judged.
-    pub(super) fn of(test: &Test, results: &RunResults, folder: &RunDirectory) -> Self {
+    pub(super) fn of(test: &Plan, results: &RunResults, folder: &RunDirectory) -> Self {
         let faults = test.faults.schedule.once().events;
         let history = read_native_file(&folder.history()).ok();
         let keys = history.map(|parsed| {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use splitbrain_nemesis::schedule::{EventKind, Schedule};
 
 use super::timeline::Timeline;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::JudgedMode;
+use crate::config::plan::Plan;
 use crate::rerun;
-use crate::test_file::JudgedMode;
-use crate::test_file::Test;
 use crate::time_scale::{self, TimeScale};
 use crate::units::Concurrency;
 use crate::units::Span;
@@ -30,9 +30,9 @@ const REPEAT_MAX: NonZeroU32 = NonZeroU32::new(64).unwrap();
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Setup {
     /// The plan of the run that is being shrunk.
-    original: Test,
+    original: Plan,
     /// Its options, apart from the schedule and the time limit.
-    options: TestOptions,
+    options: Options,
     read_modes: Vec<JudgedMode>,
     schedule: Schedule,
     time_limit: Span,
@@ -40,7 +40,7 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// A stored run with its faults one by one, instead of how they were drawn.
-    pub(crate) fn new(test: &Test, schedule: Schedule) -> Self {
+    pub(crate) fn new(test: &Plan, schedule: Schedule) -> Self {
         let mut options = test.options_for_schedule(None);
         // Most of a long run comes after its violation.
         if test.load.time_limit > LONG_RUN {
@@ -56,13 +56,13 @@ impl Setup {
     }
 
     /// The plan of the run that is being shrunk, for what no setup changes.
-    pub(crate) fn original(&self) -> &Test {
+    pub(crate) fn original(&self) -> &Plan {
         &self.original
     }
 
     /// Its options, if its schedule is in this file.
-    pub(crate) fn options(&self, schedule: Option<PathBuf>) -> TestOptions {
-        TestOptions {
+    pub(crate) fn options(&self, schedule: Option<PathBuf>) -> Options {
+        Options {
             schedule,
             time_limit: Some(self.time_limit),
             ..self.options.clone()
@@ -315,24 +315,24 @@ fn part(number: usize, now: usize, before: usize) -> usize {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use splitbrain_runner::config::registry::Registry;
 
     fn setup(line: &str) -> Setup {
-        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
         let schedule = test.faults.schedule.clone();
         Setup::new(&test, schedule)
     }
 
     /// The setup as `run` understands its command.
-    fn as_run(setup: &Setup) -> Test {
+    fn as_run(setup: &Setup) -> Plan {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("faults.toml");
         std::fs::write(&path, setup.schedule_text()).unwrap();
         let command = setup
             .options((!setup.schedule.events.is_empty()).then_some(path))
             .command();
-        configure(TestOptions::from_command(&command).unwrap(), &Registry::default()).unwrap()
+        configure(Options::from_command(&command).unwrap(), &Registry::default()).unwrap()
     }
 
     #[test]

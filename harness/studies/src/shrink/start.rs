@@ -160,7 +160,7 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::shrink::bug::tests::bug;
     use crate::shrink::confirm::tests::{HOURS, Rate, WHOLE, bench, bench_within};
     use crate::shrink::target::tests::target;
@@ -171,7 +171,7 @@ mod tests {
     }
 
     fn choices_within(part: Origin, rate: Rate, budget: Duration) -> Vec<Whole> {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let whole = Setup::new(&test, test.faults.schedule.clone());
         let candidates = [
             (part, String::new(), whole.repeated(NonZeroU32::new(2).unwrap())),
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn a_part_that_has_failed_is_repeated_even_if_the_original_then_has_no_time() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let whole = Setup::new(&test, test.faults.schedule.clone());
         let part = |times| {
             (
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_part_must_show_the_anomaly_of_the_original() {
-        let test = configure(TestOptions::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let candidates = [(
             Origin::Diagnosis,
             String::new(),

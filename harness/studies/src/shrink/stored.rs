@@ -13,10 +13,10 @@ use crate::assess::acceleration::depends_on_time;
 use crate::assess::stored;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::config::Speed;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::schedule_file;
 use crate::store::{ComparisonDirectory, RunDirectory};
-use crate::test_file::Test;
 use crate::time_scale::TimeScale;
 use splitbrain_runner::config::registry::Registry;
 
@@ -25,7 +25,7 @@ use splitbrain_runner::config::registry::Registry;
 pub(super) struct Stored {
     /// Its folder, from the root.
     pub(super) path: PathBuf,
-    pub(super) test: Test,
+    pub(super) test: Plan,
     pub(super) results: RunResults,
     /// Its faults with the nodes that they struck, as the run left them.
     pub(super) as_played: Schedule,
@@ -124,7 +124,7 @@ fn failed(folder: &RunDirectory, results: &RunResults) -> Result<()> {
 }
 
 /// The schedule that the run left.
-fn as_played(folder: &RunDirectory, test: &Test) -> Result<Schedule> {
+fn as_played(folder: &RunDirectory, test: &Plan) -> Result<Schedule> {
     if test.faults.schedule.events.is_empty() {
         return Ok(Schedule::default());
     }
@@ -159,13 +159,13 @@ fn as_played(folder: &RunDirectory, test: &Test) -> Result<Schedule> {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::options::TestOptions;
+    use crate::options::Options;
     use crate::samples;
 
     #[test]
     fn only_a_loss_of_service_needs_the_wait_for_a_recovery() {
         let test = configure(
-            TestOptions::from_command("splitbrain run --time-limit 9s").unwrap(),
+            Options::from_command("splitbrain run --time-limit 9s").unwrap(),
             &Registry::default(),
         )
         .unwrap();

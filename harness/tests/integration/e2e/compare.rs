@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::Comparison;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
-use splitbrain_runner::config::test_file::Test;
+use splitbrain_runner::config::plan::Plan;
 use tempfile::TempDir;
 
 use crate::support::{self, said};
@@ -75,10 +75,10 @@ fn a_system_is_compared_with_itself_run_by_run() {
         .iter()
         .map(|run| folder.join(run.report.as_ref().unwrap()))
         .collect();
-    let tests: Vec<Test> = reports
+    let tests: Vec<Plan> = reports
         .iter()
         .inspect(|report| assert!(report.is_file(), "{report:?}"))
-        .map(|report| Test::read(&report.with_file_name("test.json"), &Registry::default()).unwrap())
+        .map(|report| Plan::read(&report.with_file_name("test.json"), &Registry::default()).unwrap())
         .collect();
     assert_eq!(
         (&tests[0].faults.schedule, &tests[0].load.threads),
@@ -121,7 +121,7 @@ fn systems_are_compared_on_what_both_serve() {
 }
 
 /// What packets were dropped, as the firewall counted them, is what the comparison takes the cuts to be.
-fn cuts_are_those_of_the_evidence(results: &Path, test: &Test) {
+fn cuts_are_those_of_the_evidence(results: &Path, test: &Plan) {
     let results: RunResults = serde_json::from_slice(&fs::read(results).unwrap()).unwrap();
     assert!(!results.faults.is_empty());
     for fault in &results.faults {

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use crate::support::{self, Workspace, said};
 use splitbrain_reports::results::{RunResults, SystemError};
+use splitbrain_runner::config::plan::Plan;
 use splitbrain_runner::config::registry::Registry;
-use splitbrain_runner::config::test_file::Test;
 use tempfile::TempDir;
 
 /// A system file for `programs/flawed.py` behind a wrapper script.
@@ -130,7 +130,7 @@ fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
     let workspace = Workspace::new();
     let options = "--read-mode read-index --nemesis partition --option election-timeout-ms=2000 --time-limit 24s --rate 100";
     let (results, output) = workspace.run(options, 0);
-    let test = Test::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
+    let test = Plan::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
     assert!(
         results.failovers > Some(0) && test.faults.measured_failover_time.is_some(),
         "{output}"

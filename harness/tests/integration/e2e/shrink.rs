@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use nix::sys::signal::Signal;
 use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, RunResults, RunVerdict, StalenessFigures};
 use splitbrain_runner::config::configure;
-use splitbrain_runner::config::options::TestOptions;
-use splitbrain_runner::config::test_file::Test;
+use splitbrain_runner::config::options::Options;
+use splitbrain_runner::config::plan::Plan;
 use splitbrain_studies::shrink::record::{End, Shrunk};
 use splitbrain_studies::shrink::target::Target;
 use tempfile::TempDir;
@@ -36,9 +36,9 @@ fn made_up(root: &TempDir, name: &str, verdict: RunVerdict) -> PathBuf {
     fs::create_dir_all(&folder).unwrap();
     let schedule = folder.join("schedule.toml");
     fs::write(&schedule, ISOLATED_TWICE).unwrap();
-    let options = TestOptions {
+    let options = Options {
         schedule: Some(schedule),
-        ..TestOptions::default()
+        ..Options::default()
     };
     let test = configure(options, &Registry::default()).unwrap();
     fs::write(folder.join("test.json"), test.to_json()).unwrap();
@@ -257,7 +257,7 @@ fn is_a_run_of_its_own(shrunk: &Shrunk) {
         is_of_kind && (&found.read_mode, &found.model) == (&target.read_mode, &target.model)
     };
     assert!(broken.iter().any(is_it), "{broken:?}, {target:?}");
-    let test = Test::read(&shrunk.run.join("test.json"), &Registry::default()).unwrap();
+    let test = Plan::read(&shrunk.run.join("test.json"), &Registry::default()).unwrap();
     assert_eq!(test.shrunk_from.as_ref(), Some(&shrunk.from));
     assert_eq!(test.faults.schedule.events.len(), shrunk.after.faults);
     assert_eq!(test.load.time_limit.as_millis(), shrunk.after.time_limit_ms);

@@ -4,7 +4,7 @@ use serde_json::Value;
 use splitbrain::results::{ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_runner::check::long::Long;
 use splitbrain_runner::check::run_options;
-use splitbrain_runner::config::test_file::Test;
+use splitbrain_runner::config::plan::Plan;
 
 use crate::support::{CORRECT, CORRUPTION, DATA_DEFECTS, OUTAGES, Workspace, assert_result};
 use splitbrain_runner::config::registry::Registry;
@@ -19,7 +19,7 @@ fn check(workspace: &Workspace, arguments: &str) -> (ClaimVerdict, String) {
 
 /// The verdict on the history by the algorithms for long runs, if the workload has any.
 fn check_as_long(workspace: &Workspace, results: &RunResults) -> Option<ClaimVerdict> {
-    let test = Test::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
+    let test = Plan::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
     let history = workspace.path("store/latest/history.jsonl");
     let long = Long::regardless_of_size(&test, &history, results.ops.total)?;
     let outcome = long.check(&run_options(test.check_time_limit), &mut |_| {});

@@ -4,23 +4,23 @@ use splitbrain_reports::assessment::{Finding, MissedWrites};
 use splitbrain_reports::results::{JOINT, RunResults};
 use splitbrain_systems::known_bugs::Symptoms;
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 
 /// Adds them to each finding. The same symptom can have another cause, so the verdict does not change.
-pub(crate) fn attribute(test: &Test, results: &mut RunResults) {
+pub(crate) fn attribute(plan: &Plan, results: &mut RunResults) {
     let sentences = Vec::from_iter(
         results
             .assessment
             .findings
             .iter()
-            .map(|it| sentences(test, results, it)),
+            .map(|it| sentences(plan, results, it)),
     );
     for (finding, sentences) in results.assessment.findings.iter_mut().zip(sentences) {
         finding.known_bugs = sentences;
     }
 }
 
-fn sentences(test: &Test, results: &RunResults, finding: &Finding) -> Vec<String> {
+fn sentences(plan: &Plan, results: &RunResults, finding: &Finding) -> Vec<String> {
     let kind = serde_json::to_value(finding.kind).unwrap_or_default();
     let loss = (finding.missed_writes == Some(MissedWrites::Lost)).then_some("lost-write");
     let anomalies = Vec::from_iter(
@@ -46,11 +46,11 @@ fn sentences(test: &Test, results: &RunResults, finding: &Finding) -> Vec<String
         messages: &Vec::from_iter(messages.map(String::as_str)),
         faults: &Vec::from_iter(faults.map(|it| it.kind.as_str())),
         read_modes: &Vec::from_iter(finding.subject.split(JOINT)),
-        workload: &test.load.workload,
-        options: &test.settings,
-        nodes: test.layout().voters,
+        workload: &plan.load.workload,
+        options: &plan.settings,
+        nodes: plan.layout().voters,
     };
-    let bugs = test.spec().known_bugs(&found).into_iter();
+    let bugs = plan.spec().known_bugs(&found).into_iter();
     let system = results.system_with_version();
     bugs.map(|(text, url)| format!("this fits a known problem of {system}: {text}; see {url}"))
         .collect()

@@ -32,7 +32,7 @@ pub(super) fn apply(run: &Recording, results: &mut RunResults, acceleration: Opt
 pub(super) fn attribute(run: &Recording, results: &mut RunResults) {
     let anomaly_ns = cause::first_anomaly_ns(results, &run.nemesis);
     corruption::attribute(results, &run.facts.teardown.corrupted, anomaly_ns);
-    known_bugs::attribute(&run.test, results);
+    known_bugs::attribute(&run.plan, results);
 }
 
 fn add_lost_writes(run: &Recording, assessment: &mut Assessment) {
@@ -42,10 +42,10 @@ fn add_lost_writes(run: &Recording, assessment: &mut Assessment) {
         .find(|it| it.verdict() == RunVerdict::Violation);
     // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
     if let Some(first) = first
-        && run.test.ops().is_none()
+        && run.plan.ops().is_none()
         && linearizable_modes(run).is_empty()
     {
-        findings::add_loss(first, &run.examined.lost_writes(&run.test));
+        findings::add_loss(first, &run.examined.lost_writes(&run.plan));
     }
 }
 
@@ -65,7 +65,7 @@ fn apply_clocks(run: &Recording, results: &mut RunResults, acceleration: Option<
             .into_iter()
             .for_each(|it| it.note_bypass(problem.clone()));
     } else if let Some(acceleration) = acceleration {
-        let have_faults_begun = run.test.faults.schedule.events.is_empty() || !run.faults.is_empty();
+        let have_faults_begun = run.plan.faults.schedule.events.is_empty() || !run.faults.is_empty();
         acceleration.qualify(assessment, &mut results.claims, have_faults_begun);
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn apply(run: &Recording, assessment: &mut Assessment) {
     let byzantine = unpromised(
         &run.system,
         byzantine_nodes(&run.faults),
-        run.test.layout().voters,
+        run.plan.layout().voters,
     );
     let Some(why) = byzantine.or_else(|| run.messages.as_ref()?.misnamed()) else {
         return;

@@ -8,8 +8,8 @@ use crate::assess::outcome::{Outcome, condition, conditions, violation};
 use crate::check::invariants::AVAILABILITY;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    let (test, facts, served) = (&run.test, &run.facts, &run.examined.served);
-    let Some(required) = test.options.availability else {
+    let (plan, facts, served) = (&run.plan, &run.facts, &run.examined.served);
+    let Some(required) = plan.options.availability else {
         return Vec::new();
     };
     let is_undisturbed = facts.errors.is_empty()
@@ -23,7 +23,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         && !run.is_interrupted();
     let mut outcomes = match served.shortfall(required) {
         None => Vec::new(),
-        Some(shortfall) if is_undisturbed => violation(&AVAILABILITY, &test.system, &shortfall, |_| {}),
+        Some(shortfall) if is_undisturbed => violation(&AVAILABILITY, &plan.system, &shortfall, |_| {}),
         Some(shortfall) => {
             let detail = format!("{shortfall}; a crash, an error or a signal may explain that");
             vec![Outcome::Gap(Gap::new(AVAILABILITY.of, detail, None))]
@@ -33,7 +33,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let advice = || {
         format!(
             "give a --fault-time longer than --op-timeout (now {}), and enough --concurrency for the rate",
-            test.load.op_timeout
+            plan.load.op_timeout
         )
     };
     outcomes.extend(conditions([condition(

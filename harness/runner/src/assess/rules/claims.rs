@@ -80,7 +80,7 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     let is_routed = run.system.properties().driver.routes_requests();
     let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
     finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
-    if run.test.ops().is_some() {
+    if run.plan.ops().is_some() {
         return finding;
     }
     finding

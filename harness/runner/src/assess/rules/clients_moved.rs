@@ -17,10 +17,10 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 /// The condition, if a read mode claims a session model and has several nodes. It is not required if
 /// only one node served these reads, because their guarantee then has no other server to hold across.
 fn evaluate(run: &Recording) -> Option<Condition> {
-    let (test, layout) = (&run.test, run.test.layout());
-    let modes = test.read_modes.iter().enumerate();
+    let (plan, layout) = (&run.plan, run.plan.layout());
+    let modes = plan.read_modes.iter().enumerate();
     let modes = modes.filter(|(index, mode)| mode.claims_sessions() && layout.nodes_asked(*index).len() > 1);
-    let mut modes = modes.filter(|_| test.ops().is_none()).peekable();
+    let mut modes = modes.filter(|_| plan.ops().is_none()).peekable();
     modes.peek()?;
     let stationary =
         Vec::from_iter(modes.filter(|(index, _)| !sessions::clients_moved(run.history(), &[*index])));
@@ -33,14 +33,14 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             )
         })
         .collect();
-    let advice = || match test.options.move_every {
+    let advice = || match plan.options.move_every {
         Some(_) => {
             "lower --move-every. If only the leader serves these reads, add faults that replace it".to_owned()
         }
         None => "add --move-every 300ms".to_owned(),
     };
     let are_meant_to_move =
-        test.options.move_every.is_some() || !test.options.writes_avoid_faults.unwrap_or_default();
+        plan.options.move_every.is_some() || !plan.options.writes_avoid_faults.unwrap_or_default();
     Some(Condition {
         required: are_meant_to_move
             && stationary

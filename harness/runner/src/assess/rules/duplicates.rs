@@ -8,7 +8,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         .facts
         .final_reads
         .as_ref()
-        .filter(|_| run.test.has_eventual_counter());
+        .filter(|_| run.plan.has_eventual_counter());
     let advice = || {
         "raise --op-timeout, run fewer faults at a time as `splitbrain hunt` does, or use --workload set"
             .to_owned()

@@ -12,7 +12,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let Some(stop) = &run.facts.early_stop else {
         return Vec::new();
     };
-    let mut outcomes = Vec::from_iter(run.test.stops_when_decided.then(|| gap("violation")));
+    let mut outcomes = Vec::from_iter(run.plan.stops_when_decided.then(|| gap("violation")));
     // Diverged replicas have a rule of their own.
     if run.facts.replicas.mismatches.is_empty() && completeness::is_history_intact(run) {
         outcomes.extend(unconfirmed(stop, &run.examined.checked.claims));

@@ -8,13 +8,13 @@ use crate::assess::names::TERMS_REPORTED;
 use crate::assess::outcome::{Outcome, condition, conditions, violation};
 use crate::check::elections::irregularities;
 use crate::check::invariants::ELECTION;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    let mut all = irregularities(&run.test, &run.nemesis);
-    let mut outcomes = conditions(terms_reported(&run.test, &run.nemesis));
+    let mut all = irregularities(&run.plan, &run.nemesis);
+    let mut outcomes = conditions(terms_reported(&run.plan, &run.nemesis));
     if let Some(first) = all.iter().position(|it| it.is_violation).map(|at| all.remove(at)) {
-        outcomes.extend(violation(&ELECTION, &run.test.system, &first.sentence, |it| {
+        outcomes.extend(violation(&ELECTION, &run.plan.system, &first.sentence, |it| {
             it.time_ns = Some(first.time_ns);
         }));
     }
@@ -26,10 +26,10 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 /// An explicit claim of election safety is tested only if a leader has reported its term.
-fn terms_reported(test: &Test, nemesis: &[NemesisEvent]) -> Option<Condition> {
-    Some(test.spec()).filter(|spec| spec.election_safety == Some(true))?;
+fn terms_reported(plan: &Plan, nemesis: &[NemesisEvent]) -> Option<Condition> {
+    Some(plan.spec()).filter(|spec| spec.election_safety == Some(true))?;
     let has_term = |event: &NemesisEvent| matches!(event, NemesisEvent::Node { role, term: 1.., .. } if role == "leader");
-    let problem = (!test.without_other_groups(nemesis).iter().any(has_term))
+    let problem = (!plan.without_other_groups(nemesis).iter().any(has_term))
         .then(|| "no leader reported a term, so election safety is untested".to_owned());
     let advice = || "correct `term` of `status` in [client], or remove `election-safety`".to_owned();
     Some(condition(

@@ -16,34 +16,34 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 fn evaluate(run: &Recording) -> Option<Condition> {
-    let test = &run.test;
+    let plan = &run.plan;
     // A fault that names its nodes need not hit the leader.
-    let mut aimed = test
+    let mut aimed = plan
         .faults
         .schedule
         .events
         .iter()
         .filter(|fault| fault.nodes.is_empty());
-    if run.scale.failover == Failover::Never || !aimed.any(|fault| test.removes_client_leader(fault)) {
+    if run.scale.failover == Failover::Never || !aimed.any(|fault| plan.removes_client_leader(fault)) {
         return None;
     }
     let changes = run.facts.failovers.iter();
     let delays = Vec::from_iter(changes.filter_map(|it| it.after_healing(&run.faults)));
     let problem = problem(&delays);
     let advice = || {
-        if partial_replicas(test).is_some_and(|replicas| replicas < 3) {
+        if partial_replicas(plan).is_some_and(|replicas| replicas < 3) {
             return "a failover needs three replicas; raise `replicas`, or set `failover = false` and omit `majority` \
                         in the system file, so that the run does not wait for one"
                     .to_owned();
         }
-        let wait = test.faults.schedule.failover_wait_ms.map(Span::millis);
-        let more_time = match (&test.options.schedule, wait) {
+        let wait = plan.faults.schedule.failover_wait_ms.map(Span::millis);
+        let more_time = match (&plan.options.schedule, wait) {
             (Some(_), _) => format!(
                 "set `wait-for-failover = \"{}\"` at the top of the schedule, which holds the fault until a failover",
                 wait.map_or(Span(FAILOVER_WAIT), |wait| Span(FAILOVER_WAIT.max(2 * wait.0)))
             ),
             (None, None) => "omit --fault-time, so that the fault is held until a failover".to_owned(),
-            _ if run.scale.adapts() && !test.load.has_derived_time_limit => {
+            _ if run.scale.adapts() && !plan.load.has_derived_time_limit => {
                 "omit --time-limit, so that the run lasts as long as the system's failovers need".to_owned()
             }
             (None, Some(wait)) => format!(
@@ -51,7 +51,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
                 run.see_logs()
             ),
         };
-        match !test.spec().majority {
+        match !plan.spec().majority {
             true => more_time + ". If the leader is fixed, set `failover = false` in the system file",
             false => more_time,
         }

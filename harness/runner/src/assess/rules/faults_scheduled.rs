@@ -10,14 +10,14 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 fn evaluate(run: &Recording) -> Option<Condition> {
-    let scheduled = run.test.faults.schedule.kinds();
+    let scheduled = run.plan.faults.schedule.kinds();
     let omitted = run
-        .test
+        .plan
         .faults
         .kinds
         .iter()
         .filter(|kind| !scheduled.contains(kind));
-    let (problems, advice) = match run.test.faults.omission.is_some() {
+    let (problems, advice) = match run.plan.faults.omission.is_some() {
         true => (
             vec![
                 match run.faults.is_empty() {

@@ -19,7 +19,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     let is_skipped = |(id, _): &&(u32, String)| run.faults.iter().all(|fault| fault.id != *id);
     let scheduled = match run.facts.early_stop.is_some() {
         true => run.faults.len(),
-        false => run.test.faults.schedule.events.len() - run.facts.missed.iter().filter(is_skipped).count(),
+        false => run.plan.faults.schedule.events.len() - run.facts.missed.iter().filter(is_skipped).count(),
     };
     let (injected, mut problems) = (run.faults.len(), Vec::new());
     if injected < scheduled {
@@ -86,12 +86,12 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             .any(|fault| fault.kind == FaultKind::CorruptFile.name())
         {
             "these variants of corrupt-file need a node that exits if its largest file is corrupted; otherwise name the files, as in corrupt-file:minority-bit-flip:*.wal".to_owned()
-        } else if run.test.spec().has_file()
+        } else if run.plan.spec().has_file()
             && (unverified.clone()).any(|fault| fault.kind == FaultKind::Membership.name())
         {
             "check [membership] against the run's membership.log; if the change was only slow, raise `start-timeout`"
                     .to_owned()
-        } else if let Some(advice) = Kind::of(&run.test).fault_advice.filter(|_| injected == scheduled) {
+        } else if let Some(advice) = Kind::of(&run.plan).fault_advice.filter(|_| injected == scheduled) {
             advice.to_owned()
         } else if injected == scheduled
             && run.facts.kept_down.is_empty()
@@ -103,7 +103,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             })
         {
             "omit a clock fault if the server never reads that clock; otherwise make it last longer, and overlap no other fault".to_owned()
-        } else if run.test.options.schedule.is_some() {
+        } else if run.plan.options.schedule.is_some() {
             "change the schedule so that these faults overlap no others, and last longer".to_owned()
         } else if injected < scheduled || unverified.any(overlaps) {
             "add --fault-overlap 1, so that faults do not interfere with each other".to_owned()

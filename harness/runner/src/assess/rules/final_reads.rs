@@ -12,7 +12,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 
 fn evaluate(run: &Recording) -> Option<Condition> {
     let advice = || {
-        let timeout = run.test.load.op_timeout;
+        let timeout = run.plan.load.op_timeout;
         format!(
             "if the system stopped serving, {}. If it is only slow, raise --op-timeout (now {timeout})",
             run.see_logs()

@@ -12,8 +12,8 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 
 /// The condition for all groups that are expected to fail over, if a scoped fault removed the leader of any.
 fn evaluate(run: &Recording) -> Option<Condition> {
-    let (test, faults, events) = (&run.test, &run.faults, &run.nemesis);
-    let scoped = test
+    let (plan, faults, events) = (&run.plan, &run.faults, &run.nemesis);
+    let scoped = plan
         .faults
         .schedule
         .events
@@ -21,10 +21,10 @@ fn evaluate(run: &Recording) -> Option<Condition> {
         .filter(|it| it.nodes.is_empty() && it.variant.scope().is_some());
     let removing = Vec::from_iter(scoped.filter(|it| it.removes_own_leader()).map(|it| it.id));
     let removing = Vec::from_iter(faults.iter().filter(|it| removing.contains(&it.id)));
-    let groups = test.node_groups();
+    let groups = plan.node_groups();
     let fails_over = |group: &&NodeGroup| run.facts.setting.failover_groups.contains(&group.name);
     let outcome = |group: &NodeGroup| {
-        let nodes = Vec::from_iter(group.nodes.iter().map(|it| it.name(test.first_node())));
+        let nodes = Vec::from_iter(group.nodes.iter().map(|it| it.name(plan.first_node())));
         let own = removing
             .iter()
             .filter(|fault| fault.nodes.iter().any(|it| nodes.contains(it)));
@@ -38,7 +38,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     };
     let outcomes = Vec::from_iter(groups.iter().filter(fails_over).filter_map(outcome));
     let problems = Vec::from_iter(outcomes.iter().flatten().cloned());
-    let advice = || match (&test.options.schedule, test.faults.schedule.failover_wait_ms) {
+    let advice = || match (&plan.options.schedule, plan.faults.schedule.failover_wait_ms) {
         (Some(_), None) => {
             "set `wait-for-failover = \"60s\"` at the top of the schedule, which holds the fault until a failover"
         }

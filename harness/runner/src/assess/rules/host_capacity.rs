@@ -23,11 +23,11 @@ pub(in crate::assess) fn gap(run: &Recording) -> Option<Gap> {
     let detail = format!(
         "the host is too slow for this test: before any fault, too few requests succeeded for {seconds} s, while processes waited for a CPU or the disk"
     );
-    let mut lighter = run.test.options.clone();
+    let mut lighter = run.plan.options.clone();
     let rate = lighter.rate.unwrap_or(f64::MAX);
     lighter.rate = Some((rate / RATE_FACTOR).clamp(RATE_RANGE.0, RATE_RANGE.1).min(rate));
-    lighter.op_timeout = Some(Span(run.test.load.op_timeout.0 * TIMEOUT_FACTOR));
-    lighter.allow_external = run.test.is_external();
+    lighter.op_timeout = Some(Span(run.plan.load.op_timeout.0 * TIMEOUT_FACTOR));
+    lighter.allow_external = run.plan.is_external();
     let command = lighter.command();
     Some(Gap::new(
         "host-capacity",

@@ -14,16 +14,16 @@ use crate::assess::Recording;
 use crate::assess::outcome::Outcome;
 use crate::config::derived::Adaptation;
 use crate::config::minority::partial_replicas;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::Failover;
 use crate::config::voids_trust_in_clocks;
 use crate::report::cause;
 use crate::workload::Model;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    let (test, facts, counts) = (&run.test, &run.facts, &run.examined.counts);
+    let (plan, facts, counts) = (&run.plan, &run.facts, &run.examined.counts);
     let exit_ns = |node: &str| cause::exit_ns(node, run.examined.load_end_ns, &run.nemesis);
-    let mut limits = of_test(test);
+    let mut limits = of_test(plan);
     limits.extend(of_failed_loads(
         &facts.effects,
         &run.faults,
@@ -33,16 +33,16 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let others = [
         without_volumes(run),
         of_short_schedule(run),
-        run.leases.as_ref().and_then(|it| it.limit(test)),
+        run.leases.as_ref().and_then(|it| it.limit(plan)),
         without_io_uring(&facts.teardown.without_io_uring),
-        stall_limit(test),
-        drift_limit(test),
+        stall_limit(plan),
+        drift_limit(plan),
         unwatched_limit(&facts.unwatched),
-        of_replaced_keys(test, counts.total),
-        of_counter(test, counts.info),
+        of_replaced_keys(plan, counts.total),
+        of_counter(plan, counts.info),
         of_libfaketime(&facts.effects),
         of_restarts(run),
-        (test.has_own_workload() && facts.teardown.has_plain_secret).then(|| {
+        (plan.has_own_workload() && facts.teardown.has_plain_secret).then(|| {
             let detail = "a secret that is a short word or number is not masked in the workload's results";
             Limit::of_configuration("short-secret", detail, Some("use a longer one".to_owned()))
         }),
@@ -58,13 +58,13 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     limits.into_iter().map(Outcome::Limit).collect()
 }
 
-fn of_test(test: &Test) -> Vec<Limit> {
-    let mut limits = settings(test);
-    limits.extend(skipped_read_modes(test));
-    limits.extend(nodes_without_data(test));
-    limits.extend(exempt_groups(test));
-    limits.extend(leader_of_other_data(test));
-    if test
+fn of_test(plan: &Plan) -> Vec<Limit> {
+    let mut limits = settings(plan);
+    limits.extend(skipped_read_modes(plan));
+    limits.extend(nodes_without_data(plan));
+    limits.extend(exempt_groups(plan));
+    limits.extend(leader_of_other_data(plan));
+    if plan
         .faults
         .schedule
         .events
@@ -74,17 +74,17 @@ fn of_test(test: &Test) -> Vec<Limit> {
         let detail = "a node that read a corrupted file is not required to serve";
         limits.push(Limit::of_configuration("corrupted-nodes", detail, None));
     }
-    if test.has_unread_spare() {
+    if plan.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
         let advice =
             "use the workload register, with a --concurrency of three clients per node and read mode";
         limits.push(Limit::of_configuration("spare", detail, Some(advice.to_owned())));
     }
-    if test.upgrade_to.is_some() && !test.faults.kinds.contains(&FaultKind::Upgrade) {
+    if plan.upgrade_to.is_some() && !plan.faults.kinds.contains(&FaultKind::Upgrade) {
         let advice = Some("add the fault upgrade".to_owned());
         limits.push(Limit::of_run("upgrade", "--upgrade-to had no effect", advice));
     }
-    for sentence in &test.faults.unavailable {
+    for sentence in &plan.faults.unavailable {
         let advice = Some("`splitbrain doctor` shows how to enable these faults".to_owned());
         limits.push(Limit::of_configuration("unavailable-fault", sentence, advice));
     }
@@ -92,8 +92,8 @@ fn of_test(test: &Test) -> Vec<Limit> {
 }
 
 /// The `[[limit]]` tables of the system file that apply.
-fn settings(test: &Test) -> Vec<Limit> {
-    let limits = test.spec().limits(&test.load.workload, &test.settings);
+fn settings(plan: &Plan) -> Vec<Limit> {
+    let limits = plan.spec().limits(&plan.load.workload, &plan.settings);
     let limit = |(text, settings): (&str, Vec<String>)| {
         let option = crate::config::rerun::quoted(&settings.join(","));
         let advice = (!settings.is_empty()).then(|| format!("to remove this, add --option {option}"));
@@ -103,29 +103,29 @@ fn settings(test: &Test) -> Vec<Limit> {
 }
 
 /// The system places the replicas, so a fault can take effect without reaching one.
-fn nodes_without_data(test: &Test) -> Option<Limit> {
-    let replicas = partial_replicas(test).filter(|_| !test.faults.schedule.events.is_empty())?;
+fn nodes_without_data(plan: &Plan) -> Option<Limit> {
+    let replicas = partial_replicas(plan).filter(|_| !plan.faults.schedule.events.is_empty())?;
     let detail = format!(
         "the data is on only {replicas} of {} nodes, so the faults may have missed it",
-        test.layout().voters
+        plan.layout().voters
     );
     let advice = "target `primaries` or `all`, or use as many nodes as replicas".to_owned();
     Some(Limit::of_configuration("replicas", detail, Some(advice)))
 }
 
-fn exempt_groups(test: &Test) -> Option<Limit> {
-    let names = test.exempt_groups().join(", ");
-    (!names.is_empty() && !test.faults.schedule.events.is_empty()).then(|| {
+fn exempt_groups(plan: &Plan) -> Option<Limit> {
+    let names = plan.exempt_groups().join(", ");
+    (!names.is_empty() && !plan.faults.schedule.events.is_empty()).then(|| {
         let detail = format!("these groups are exempt from faults: {names}");
         Limit::of_configuration("exempt-groups", detail, None)
     })
 }
 
 /// A file's own workload need not use the data whose leader the driver reports.
-fn leader_of_other_data(test: &Test) -> Option<Limit> {
-    let properties = test.system().ok()?.properties();
+fn leader_of_other_data(plan: &Plan) -> Option<Limit> {
+    let properties = plan.system().ok()?.properties();
     let scope = properties.driver.leader_scope()?;
-    (properties.has_leader && test.has_own_workload()).then(|| {
+    (properties.has_leader && plan.has_own_workload()).then(|| {
         let detail = format!(
             "faults at the leader and failovers concern only {scope}, which the workload may not use"
         );
@@ -135,8 +135,8 @@ fn leader_of_other_data(test: &Test) -> Option<Limit> {
 }
 
 /// An update of a counter without an outcome can hide another of the same amount that was lost or applied twice.
-fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
-    let is_counter = matches!(test.ops()?.model, Model::BuiltIn(BuiltIn::Counter));
+fn of_counter(plan: &Plan, indeterminate: u64) -> Option<Limit> {
+    let is_counter = matches!(plan.ops()?.model, Model::BuiltIn(BuiltIn::Counter));
     let detail = format!(
         "updates without an outcome ({indeterminate}) can hide lost or duplicated ones whose amounts they add up to"
     );
@@ -145,10 +145,10 @@ fn of_counter(test: &Test, indeterminate: u64) -> Option<Limit> {
 }
 
 /// Maelstrom limits the requested writes of a key, so the failed writes of an outage can replace every key.
-fn of_replaced_keys(test: &Test, requests: u64) -> Option<Limit> {
-    let writes_max = requests.saturating_mul(test.maelstrom()?.max_txn_length.into());
-    let has_transactions = test.workload().ok()?.maelstrom?.starts_with("txn-");
-    (has_transactions && writes_max >= test.load.mix.ops_per_key && !test.faults.schedule.events.is_empty())
+fn of_replaced_keys(plan: &Plan, requests: u64) -> Option<Limit> {
+    let writes_max = requests.saturating_mul(plan.maelstrom()?.max_txn_length.into());
+    let has_transactions = plan.workload().ok()?.maelstrom?.starts_with("txn-");
+    (has_transactions && writes_max >= plan.load.mix.ops_per_key && !plan.faults.schedule.events.is_empty())
         .then(|| {
             let detail =
                 "failed writes also replace keys, so a commit that was lost in an outage may never be read";
@@ -161,17 +161,17 @@ fn of_replaced_keys(test: &Test, requests: u64) -> Option<Limit> {
 }
 
 /// The read modes that were omitted because the clock faults exceed what they tolerate.
-fn skipped_read_modes(test: &Test) -> Option<Limit> {
-    let system = test.system().ok().filter(|_| test.has_all_read_modes)?;
-    let options: Vec<String> = test
+fn skipped_read_modes(plan: &Plan) -> Option<Limit> {
+    let system = plan.system().ok().filter(|_| plan.has_all_read_modes)?;
+    let options: Vec<String> = plan
         .settings
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
     let trusting = system.read_modes().iter().filter(|mode| mode.trusts_clocks);
-    let skipped = trusting.filter(|mode| test.read_modes.iter().all(|it| it.name != mode.name));
+    let skipped = trusting.filter(|mode| plan.read_modes.iter().all(|it| it.name != mode.name));
     let names = Vec::from_iter(skipped.map(|mode| mode.name.clone())).join(", ");
-    (!names.is_empty() && voids_trust_in_clocks(system, &test.faults.kinds, &options)).then(|| {
+    (!names.is_empty() && voids_trust_in_clocks(system, &plan.faults.kinds, &options)).then(|| {
         let detail =
             format!("reads by {names} are untested, because the clock faults exceed what they tolerate");
         Limit::of_run(
@@ -229,13 +229,13 @@ fn of_libfaketime(effects: &[Effects]) -> Option<Limit> {
 fn without_volumes(run: &Recording) -> Option<Limit> {
     let names = run.facts.setting.containers.without_volumes.join(", ");
     let detail = format!("disk faults do not affect containers without a volume of their own: {names}");
-    (run.test.faults.schedule.needs(HostFeature::Disks) && !names.is_empty())
+    (run.plan.faults.schedule.needs(HostFeature::Disks) && !names.is_empty())
         .then(|| Limit::of_configuration("volumes", detail, None))
 }
 
 /// A time limit may leave no room for some of the default episodes.
 fn of_short_schedule(run: &Recording) -> Option<Limit> {
-    let faults = &run.test.faults;
+    let faults = &run.plan.faults;
     let (injected, all) = (faults.schedule.events.len(), faults.first_pass);
     (injected < all && faults.omission.is_none() && !run.facts.is_shortened).then(|| {
         let detail =
@@ -264,8 +264,8 @@ fn without_io_uring(programs: &[String]) -> Option<Limit> {
 }
 
 /// The limit of a run that stalls a virtual clock. Converting all socket timeouts at that rate would disable them.
-fn stall_limit(test: &Test) -> Option<Limit> {
-    let stalls = test
+fn stall_limit(plan: &Plan) -> Option<Limit> {
+    let stalls = plan
         .faults
         .schedule
         .events
@@ -273,12 +273,12 @@ fn stall_limit(test: &Test) -> Option<Limit> {
         .any(|it| it.variant == FaultSpec::LEADER_STALLS);
     let detail = "socket timeouts do not follow a stalled clock: those set before the stall run in real time, and those set \
                   during it stay 100 times as long";
-    (stalls && test.skews_virtual_clocks()).then(|| Limit::of_configuration("stalled-sockets", detail, None))
+    (stalls && plan.skews_virtual_clocks()).then(|| Limit::of_configuration("stalled-sockets", detail, None))
 }
 
 /// The limit of a run in which virtual clocks drift.
-fn drift_limit(test: &Test) -> Option<Limit> {
-    let drifts = test.faults.schedule.kinds().contains(&FaultKind::Drift) && test.skews_virtual_clocks();
+fn drift_limit(plan: &Plan) -> Option<Limit> {
+    let drifts = plan.faults.schedule.kinds().contains(&FaultKind::Drift) && plan.skews_virtual_clocks();
     let detail = "under drift, socket timeouts last up to 17% too long, and timers that read the CPU's time stamp counter do not drift";
     drifts.then(|| Limit::of_configuration("drift", detail, None))
 }
@@ -301,7 +301,7 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
     #[test]
     fn faults_may_miss_data_that_has_fewer_replicas_than_nodes() {
@@ -316,8 +316,8 @@ mod tests {
             ("--nodes 5", false),
         ] {
             let line = format!("splitbrain run --system {} {options}", system.display());
-            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
-            let is_reported = of_test(&test)
+            let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+            let is_reported = of_test(&plan)
                 .iter()
                 .any(|it| it.detail.contains("only 3 of 5 nodes"));
             assert_eq!(is_reported, expected, "{options}");
@@ -342,7 +342,7 @@ mod tests {
         ] {
             let line = format!("splitbrain run --system {} {options}", system.display());
             let limit = exempt_groups(
-                &configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap(),
+                &configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap(),
             );
             let names = limit.as_ref().and_then(|it| it.detail.split(": ").nth(1));
             assert_eq!(names, expected, "{options}");
@@ -385,8 +385,8 @@ mod tests {
     fn corruption_on_a_minority_excuses_its_nodes() {
         let is_reported = |nemesis: &str| {
             let line = format!("splitbrain run --system etcd --nemesis {nemesis}");
-            let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
-            of_test(&test).iter().any(|it| it.name == "corrupted-nodes")
+            let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+            of_test(&plan).iter().any(|it| it.name == "corrupted-nodes")
         };
         assert!(is_reported("corrupt-file:minority-bit-flip") && !is_reported("kill"));
     }
@@ -404,8 +404,8 @@ mod tests {
             "splitbrain run --system {} --workload list-append --nemesis partition --ops-per-key 400",
             system.display()
         );
-        let test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
-        let is_reported = |requests| of_replaced_keys(&test, requests).is_some();
+        let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let is_reported = |requests| of_replaced_keys(&plan, requests).is_some();
         assert_eq!([99, 100].map(is_reported), [false, true]);
     }
 
@@ -413,7 +413,7 @@ mod tests {
     fn a_counter_with_indeterminate_updates_has_a_limit() {
         let limit = |workload, indeterminate| {
             let line = format!("splitbrain run --system mongodb --workload {workload}");
-            let options = TestOptions::from_command(&line).unwrap();
+            let options = Options::from_command(&line).unwrap();
             of_counter(&configure(options, &Registry::default()).unwrap(), indeterminate)
         };
         assert!(limit("counter", 7).unwrap().detail.contains("(7)"));

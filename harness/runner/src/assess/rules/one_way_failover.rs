@@ -7,7 +7,7 @@ use splitbrain_reports::results::{Condition, FaultRecord, NemesisEvent};
 
 use crate::assess::Recording;
 use crate::assess::outcome::{Outcome, condition, conditions};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::{Failover, TimeScale};
 use crate::recording::Change;
 
@@ -16,7 +16,7 @@ const DUE_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let condition = failover(
-        (&run.test, &run.scale),
+        (&run.plan, &run.scale),
         &run.faults,
         &run.facts.failovers,
         &run.nemesis,
@@ -26,14 +26,14 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 
 /// The condition, if a one-way partition of the leader caused a failover, or lasted long enough for one.
 fn failover(
-    (test, scale): (&Test, &TimeScale),
+    (plan, scale): (&Plan, &TimeScale),
     faults: &[FaultRecord],
     changes: &[Change],
     events: &[NemesisEvent],
 ) -> Option<Condition> {
     let is_one_way = |fault: &&FaultRecord| {
-        let is_minority = fault.nodes.len() == 1 || 2 * fault.nodes.len() < test.layout().voters;
-        let mut scheduled = test.faults.schedule.events.iter().filter(|it| it.id == fault.id);
+        let is_minority = fault.nodes.len() == 1 || 2 * fault.nodes.len() < plan.layout().voters;
+        let mut scheduled = plan.faults.schedule.events.iter().filter(|it| it.id == fault.id);
         scale.failover == Failover::Expected && is_minority && scheduled.any(ScheduledFault::is_one_way)
     };
     let causes = changes
@@ -46,7 +46,7 @@ fn failover(
             .map(|it| it.id),
     );
     let due_after = DUE_AFTER.max(scale.failover_time.unwrap_or_default());
-    let events = test.without_other_groups(events);
+    let events = plan.without_other_groups(events);
     let mut one_way = faults
         .iter()
         .filter(|it| is_one_way(it) && !successes.contains(&it.id));

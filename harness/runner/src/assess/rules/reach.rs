@@ -18,7 +18,7 @@ use crate::assess::Recording;
 use crate::assess::names::{DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, SCOPES_REACHED, TARGETS_RUNNING};
 use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::cluster::container::layer;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::recording::{Containers, Reach};
 
 /// How many files a message lists.
@@ -43,7 +43,7 @@ pub(in crate::assess) fn with_effects(run: &Recording) -> Vec<FaultRecord> {
 
 /// What a run observed of its system.
 struct Observed<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     reach: &'a Reach,
     containers: &'a Containers,
     /// They are recorded for every system file. The bundled systems are known to use their disks.
@@ -55,8 +55,8 @@ fn targets(fault: &FaultRecord) -> Vec<Node> {
     fault.nodes.iter().filter_map(|name| name.parse().ok()).collect()
 }
 
-fn is_of(fault: &FaultRecord, test: impl Fn(FaultKind) -> bool) -> bool {
-    fault.kind.parse().is_ok_and(test)
+fn is_of(fault: &FaultRecord, matches: impl Fn(FaultKind) -> bool) -> bool {
+    fault.kind.parse().is_ok_and(matches)
 }
 
 /// Corruption on a minority needs no FUSE disk, and has the condition `corruption-read`.
@@ -82,7 +82,7 @@ fn all_targets<'a>(faults: impl Iterator<Item = &'a FaultRecord>) -> BTreeSet<No
 impl<'a> Observed<'a> {
     fn of(run: &'a Recording, reach: &'a Reach) -> Self {
         Self {
-            test: &run.test,
+            plan: &run.plan,
             reach,
             containers: &run.facts.setting.containers,
             files: &run.facts.teardown.file_events,
@@ -97,7 +97,7 @@ impl<'a> Observed<'a> {
         for fault in faults {
             // The host of a Maelstrom program drops blocked messages before they become packets, and Maelstrom's
             // `unique-ids` test partitions nodes that never communicate.
-            if self.test.maelstrom().is_some() && is_of(fault, FaultKind::strikes_the_network) {
+            if self.plan.maelstrom().is_some() && is_of(fault, FaultKind::strikes_the_network) {
                 fault.no_effect = None;
             }
             let is_of_application = targets(fault).iter().any(|it| application.contains(it));
@@ -112,11 +112,11 @@ impl<'a> Observed<'a> {
     /// The nodes of an application. Its data is in the other groups, so its own files do not decide whether their faults count.
     fn application(&self) -> Vec<Node> {
         let first = self
-            .test
+            .plan
             .node_groups()
             .into_iter()
             .next()
-            .filter(|_| self.test.is_application());
+            .filter(|_| self.plan.is_application());
         first.map_or_else(Vec::new, |group| group.nodes)
     }
 
@@ -137,7 +137,7 @@ impl<'a> Observed<'a> {
             let mut exits = self.reach.exits_ns.iter();
             exits.any(|(it, at_ns)| it == node && *at_ns <= fault.felt_ns().start)
         };
-        let has_files = |node: &Node| !self.test.spec().has_file() || self.files_of(*node).next().is_some();
+        let has_files = |node: &Node| !self.plan.spec().has_file() || self.files_of(*node).next().is_some();
         let stops = |kind| matches!(kind, FaultKind::Kill | FaultKind::Pause);
         let who = names(&targets);
         if targets.iter().all(has_exited) {
@@ -146,7 +146,7 @@ impl<'a> Observed<'a> {
             Some(format!("no client used {who}"))
         } else if is_of_disks(fault) && !targets.iter().any(has_files) {
             Some(format!("{who} wrote nothing to the disk"))
-        } else if self.test.is_external() && is_of(fault, stops) && self.kept_serving(fault) {
+        } else if self.plan.is_external() && is_of(fault, stops) && self.kept_serving(fault) {
             Some(format!("{who} kept serving every request"))
         } else {
             None
@@ -159,7 +159,7 @@ impl<'a> Observed<'a> {
         let period = fault.in_force_ns();
         let first_half = period.start..period.start.midpoint(period.end);
         let is_routed = self
-            .test
+            .plan
             .system()
             .is_ok_and(|it| it.properties().driver.routes_requests());
         let is_at_target = |op: &&Op| {
@@ -185,7 +185,7 @@ impl<'a> Observed<'a> {
 
     /// Why disk faults miss the data of this node, which then survives them whatever the server does.
     fn missed_data(&self, node: Node) -> Option<String> {
-        let has_containers = Some(self.test.spec())
+        let has_containers = Some(self.plan.spec())
             .filter(|it| it.has_file())?
             .has_containers();
         let (paths, has_synced) = (self.data_off_disk(node), self.has_synced(node));
@@ -253,10 +253,10 @@ impl<'a> Observed<'a> {
     fn reached(&self, faults: &[FaultRecord]) -> Condition {
         // The links of the clients, and each command of an existing cluster, are tested by no other variant.
         // So is a scope that the user requested, and the loss of a node's data.
-        let requests = Request::split(&self.test.faults.kinds, &self.test.faults.variants);
+        let requests = Request::split(&self.plan.faults.kinds, &self.plan.faults.variants);
         let is_requested = |scope: &Scope| requests.iter().any(|it| it.scope == Some(*scope));
         let type_of = |fault: &FaultRecord| {
-            let is_action = self.test.is_external() && fault.kind == FaultKind::Action.name();
+            let is_action = self.plan.is_external() && fault.kind == FaultKind::Action.name();
             let scope = variant(fault).and_then(FaultSpec::scope);
             let erases_data = variant(fault).is_some_and(FaultSpec::erases_data);
             let distinction = (cuts_clients(fault), erases_data, scope.filter(is_requested));
@@ -297,7 +297,7 @@ impl<'a> Observed<'a> {
                 .filter(|it| it.no_effect.is_none())
                 .filter_map(scope),
         );
-        seen.extend(self.test.faults.variants.iter().filter_map(|it| it.scope()));
+        seen.extend(self.plan.faults.variants.iter().filter_map(|it| it.scope()));
         let problem = |fault: &FaultRecord| {
             let scope = scope(fault).filter(|it| seen.insert(*it))?;
             Some(format!(
@@ -307,7 +307,7 @@ impl<'a> Observed<'a> {
         };
         let problems = Vec::from_iter(faults.iter().filter_map(problem));
         Condition {
-            required: self.test.options.schedule.is_some(),
+            required: self.plan.options.schedule.is_some(),
             ..condition(SCOPES_REACHED, "", &problems, || {
                 "use a scope with traffic, or longer faults".to_owned()
             })
@@ -316,10 +316,10 @@ impl<'a> Observed<'a> {
 
     fn fix(&self, fault: &FaultRecord) -> &'static str {
         match is_of_disks(fault) {
-            _ if self.test.is_external() => {
+            _ if self.plan.is_external() => {
                 "make the [[fault]] act on the server's processes, and on the addresses that the nodes use for each other"
             }
-            true if self.test.spec().has_containers() => {
+            true if self.plan.spec().has_containers() => {
                 "give each service a volume of its own at every directory with data, and a tmpfs for temporary files"
             }
             true => "make the server write and sync its files in its data directory, during the fault",
@@ -340,7 +340,7 @@ impl<'a> Observed<'a> {
         condition(TARGETS_RUNNING, "", &Vec::from_iter(problems), || {
             format!(
                 "if such a node is meant to exit, exempt it from faults; otherwise {}",
-                see_node_logs(self.test)
+                see_node_logs(self.plan)
             )
         })
     }
@@ -352,7 +352,7 @@ impl<'a> Observed<'a> {
             (self.has_synced(node) && !paths.is_empty())
                 .then(|| format!("{node} also wrote {paths}, where disk faults have no effect"))
         };
-        let applies = self.test.spec().has_file() && !self.test.spec().has_containers();
+        let applies = self.plan.spec().has_file() && !self.plan.spec().has_containers();
         let loses_power = |kind| applies && matches!(kind, FaultKind::Power | FaultKind::TornWrite);
         let nodes = all_targets(faults.iter().filter(|it| is_of(it, loses_power)));
         let advice = || "make the server keep its files in its data directory".to_owned();

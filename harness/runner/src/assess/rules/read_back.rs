@@ -24,17 +24,17 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             .iter()
             .filter(|op| op.outcome == history::Outcome::Ok)
     };
-    let is_own = run.test.has_own_workload();
+    let is_own = run.plan.has_own_workload();
     ok().find(|op| op.action != Action::Read || is_own)?;
-    let problems: Vec<String> = match run.test.ops() {
+    let problems: Vec<String> = match run.plan.ops() {
         Some(_) => reads.unread.clone().into_iter().collect(),
         None => {
             let values = ok().filter(|op| op.action == Action::Read && op.observed.flatten().is_some());
             let mode = |op: &Op| op.read_mode.map(|mode| usize::from(mode.0));
-            let mut has_read = vec![false; run.test.read_modes.len()];
+            let mut has_read = vec![false; run.plan.read_modes.len()];
             values.filter_map(mode).for_each(|mode| has_read[mode] = true);
             let blind = run
-                .test
+                .plan
                 .read_modes
                 .iter()
                 .zip(has_read)
@@ -44,7 +44,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
                 .collect()
         }
     };
-    let advice = || match run.test.has_own_workload() {
+    let advice = || match run.plan.has_own_workload() {
         true => "see the client errors in the run's splitbrain.log, and their tracebacks in clients.log"
             .to_owned(),
         false => format!(

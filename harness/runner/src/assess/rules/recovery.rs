@@ -10,11 +10,11 @@ use crate::check::invariants::RECOVERY;
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let mut outcomes = conditions(converged(run));
     if let Some(failure) = run.facts.recovery.as_ref().and_then(|it| it.failure.as_ref()) {
-        outcomes.extend(violation(&RECOVERY, &run.test.system, failure, |finding| {
+        outcomes.extend(violation(&RECOVERY, &run.plan.system, failure, |finding| {
             let unserved = run.facts.unserved.iter();
             finding
                 .evidence
-                .extend(unserved.flat_map(|it| it.sentences(&run.test)));
+                .extend(unserved.flat_map(|it| it.sentences(&run.plan)));
         }));
     }
     outcomes

@@ -11,12 +11,12 @@ use crate::check::invariants::REPLICATION;
 use crate::recording::Mismatch;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    let (facts, test) = (&run.facts, &run.test);
+    let (facts, plan) = (&run.facts, &run.plan);
     if let Some(mismatch) = first_violation(run) {
-        return violation(&REPLICATION, &test.system, &mismatch.sentence, |_| {});
+        return violation(&REPLICATION, &plan.system, &mismatch.sentence, |_| {});
     }
     let is_unchecked =
-        facts.final_reads.is_some() && test.cluster.nodes.len() > 1 && facts.replicas.compared == 0;
+        facts.final_reads.is_some() && plan.cluster.nodes.len() > 1 && facts.replicas.compared == 0;
     let detail = "the data of the nodes was not compared, because they report no digests";
     Vec::from_iter(is_unchecked.then(|| Outcome::Limit(Limit::of_run("replicas-compared", detail, None))))
 }
@@ -29,7 +29,7 @@ fn first_violation(run: &Recording) -> Option<&Mismatch> {
         && run.examined.shortage.is_none();
     let writes = Writes::of(run.history());
     let may_share = |(key, values): (u64, [Option<i64>; 2])| {
-        !run.test.has_exact_versions()
+        !run.plan.has_exact_versions()
             && (!is_complete || writes.are_concurrent(Key(key), values.map(|it| it.map(Value))))
     };
     mismatches.iter().find(|it| !it.writes.is_some_and(may_share))

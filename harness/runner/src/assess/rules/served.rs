@@ -18,14 +18,14 @@ pub(super) fn check_before_faults(run: &Recording) -> Vec<Outcome> {
     };
     conditions(
         run.examined
-            .covers_clients(&run.test)
+            .covers_clients(&run.plan)
             .then(|| served(run, name, when, &before)),
     )
 }
 
 pub(super) fn check_after_faults(run: &Recording) -> Vec<Outcome> {
     let [_, after] = quiet_ns(&run.faults);
-    let applies = run.examined.covers_clients(&run.test) && !run.faults.is_empty();
+    let applies = run.examined.covers_clients(&run.plan) && !run.faults.is_empty();
     conditions(applies.then(|| served(run, SERVED_AFTER_FAULTS, "after the faults", &after)))
 }
 
@@ -48,15 +48,15 @@ fn ops_in<'a>(history: &'a History, period: &'a Range<u64>) -> impl Iterator<Ite
 }
 
 fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condition {
-    let (test, weights) = (&run.test, run.test.weights());
-    let least = test.ok_ops_min();
+    let (plan, weights) = (&run.plan, run.plan.weights());
+    let least = plan.ok_ops_min();
     // Clients that only read do so whatever the weights, and without reads every claim holds.
     let mut counts: Vec<(String, bool, u64)> = vec![
         ("writes".to_owned(), weights.write > 0, 0),
         ("cas".to_owned(), weights.cas > 0, 0),
     ];
     counts.extend(
-        test.read_modes
+        plan.read_modes
             .iter()
             .map(|mode| (format!("{} reads", mode.name), true, 0)),
     );
@@ -92,10 +92,10 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
     let mut kinds = counts.iter().zip(refused);
     let is_refused = kinds.any(|((_, wanted, count), refused)| *wanted && *count < least && refused > *count);
     let advice = || {
-        if period.start == 0 && !run.faults.is_empty() && !test.faults.schedule.waits_for_load {
+        if period.start == 0 && !run.faults.is_empty() && !plan.faults.schedule.waits_for_load {
             "set `wait-for-load = true` at the top of the schedule, which delays the faults until clients have been served".to_owned()
         } else if 4 * failed > all || is_refused {
-            let timeout = test.load.op_timeout;
+            let timeout = plan.load.op_timeout;
             format!(
                 "{failed} of {all} operations {when} failed: {}. If they timed out, raise --op-timeout (now {timeout})",
                 run.see_logs()
@@ -105,10 +105,10 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
                 "{} requests were never sent, because no client was free: lower --rate or --speed",
                 run.facts.load.unsent
             )
-        } else if test.has_own_workload() {
+        } else if plan.has_own_workload() {
             "too few of these operations were sent: make `generate` produce both updates and READS, or remove from READS what only `final` produces".to_owned()
         } else {
-            let more = if test.load.rate.is_some() {
+            let more = if plan.load.rate.is_some() {
                 "--rate"
             } else {
                 "--concurrency"

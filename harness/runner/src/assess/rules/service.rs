@@ -9,7 +9,7 @@ use crate::assess::names::SERVICE_RESUMED;
 use crate::assess::outcome::Outcome;
 use crate::assess::{Recording, findings};
 use crate::check::invariants::SERVICE;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::output;
 use crate::recording::{Cause, Pending, Unserved};
 
@@ -22,10 +22,10 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let Some(unserved) = run.facts.unserved.as_ref().filter(|_| has_converged) else {
         return Vec::new();
     };
-    let mut outcomes = Vec::from_iter(unserved.limits(&run.test).into_iter().map(Outcome::Limit));
+    let mut outcomes = Vec::from_iter(unserved.limits(&run.plan).into_iter().map(Outcome::Limit));
     let directories = run.directories(&run.facts.setting.store);
-    let outcome = unserved.outcome(&run.test, &directories, |reason| {
-        let claim = SERVICE.broken(&run.test.system, reason.to_owned(), Vec::new());
+    let outcome = unserved.outcome(&run.plan, &directories, |reason| {
+        let claim = SERVICE.broken(&run.plan.system, reason.to_owned(), Vec::new());
         let finding = findings::of_claim(&claim);
         outcomes.push(Outcome::Claim(claim));
         finding
@@ -51,8 +51,8 @@ fn responsible(pending: &Pending) -> usize {
 
 impl Unserved {
     /// A sentence for each node that refuses something.
-    pub(super) fn sentences(&self, test: &Test) -> Vec<String> {
-        let (nodes, mut groups) = (test.all_nodes(), group_by(self.refused(), responsible));
+    pub(super) fn sentences(&self, plan: &Plan) -> Vec<String> {
+        let (nodes, mut groups) = (plan.all_nodes(), group_by(self.refused(), responsible));
         groups.sort_by_key(|pending| {
             !pending
                 .iter()
@@ -84,7 +84,7 @@ impl Unserved {
             let late = late.or_else(|| pending.iter().find_map(|it| it.late_response.as_ref()));
             format!(
                 "{subject} served no {} for {} s without faults: the last {} requests failed, most recently with `{}`{}",
-                operations(test, pending),
+                operations(plan, pending),
                 self.now_ns.saturating_sub(since_ns) / 1_000_000_000,
                 pending.iter().map(|it| it.failures).sum::<u64>(),
                 commonest.last_failure.error,
@@ -97,11 +97,11 @@ impl Unserved {
     /// The result of the rule, apart from its [`limits`](Self::limits). `violate` turns a reason into the finding.
     fn outcome(
         &self,
-        test: &Test,
+        plan: &Plan,
         directories: &[PathBuf],
         violate: impl FnOnce(&str) -> Finding,
     ) -> RuleOutcome {
-        let mut sentences = self.sentences(test);
+        let mut sentences = self.sentences(plan);
         let others = sentences.split_off(sentences.len().min(LISTED_MAX));
         let reason = sentences.join("; ");
         let gap = |why: &str, advice: &str| {
@@ -116,27 +116,27 @@ impl Unserved {
             .filter(|it| it.is_lost(self.now_ns, self.recovery_time) && !it.is_slow);
         match (lost.clone().min_by_key(|it| it.node), &self.exemption) {
             _ if sentences.is_empty() => RuleOutcome::Held,
-            (_, Some(exemption)) => gap(exemption, see_node_logs(test)),
+            (_, Some(exemption)) => gap(exemption, see_node_logs(plan)),
             (None, _) if self.refused().any(|it| it.is_slow) => gap(
                 "the system may only be slower than the timeout",
-                &format!("raise --op-timeout (now {})", test.load.op_timeout),
+                &format!("raise --op-timeout (now {})", plan.load.op_timeout),
             ),
             (None, _) => gap("too few requests failed to report a finding", "raise --rate"),
             _ if self.is_host_busy() => gap("the host may be overloaded", "stop other programs"),
             (Some(first), None) => {
                 let mut finding = violate(&reason);
                 (finding.node, finding.time_ns) = (
-                    Some(test.all_nodes()[responsible(first)].clone()),
+                    Some(plan.all_nodes()[responsible(first)].clone()),
                     Some(first.since_ns),
                 );
                 (finding.operation, finding.evidence) = (Some(first.operation.clone()), others);
-                finding.evidence.extend(never_served(test, first));
+                finding.evidence.extend(never_served(plan, first));
                 finding
                     .evidence
                     .extend((first.last_failure.cause == Cause::Timeout).then(|| {
                         format!(
                             "if the system is only slow, raise --op-timeout (now {})",
-                            test.load.op_timeout
+                            plan.load.op_timeout
                         )
                     }));
                 (finding.key, finding.last_served_ns) = (first.key, first.last_served_ns);
@@ -153,7 +153,7 @@ impl Unserved {
                     finding.mark_unconfirmed("the node may be a standby, because no roles are known");
                 }
                 // The program may report a result, such as a lack of stock, as a rejection.
-                if test.has_own_workload() && lost.all(|it| it.may_be_result) {
+                if plan.has_own_workload() && lost.all(|it| it.may_be_result) {
                     finding.mark_unconfirmed(
                         "if this error is a result of the operation, return it instead of raising it",
                     );
@@ -164,11 +164,11 @@ impl Unserved {
     }
 
     /// A limit for each reason why a pending operation was not checked. It names all nodes to which the reason applies.
-    fn limits(&self, test: &Test) -> Vec<Limit> {
-        let nodes = test.all_nodes();
+    fn limits(&self, plan: &Plan) -> Vec<Limit> {
+        let nodes = plan.all_nodes();
         let limit = |pending: Vec<&Pending>, verb: &str, reason: &str, advice: Option<&str>| {
             let clause = |of_node: &Vec<&Pending>| {
-                format!("{} {verb} {}", nodes[of_node[0].node], operations(test, of_node))
+                format!("{} {verb} {}", nodes[of_node[0].node], operations(plan, of_node))
             };
             let clauses = Vec::from_iter(group_by(pending, |it| it.node).iter().map(clause));
             let detail = format!("{}{reason}", clauses.join(", and "));
@@ -201,9 +201,9 @@ impl Unserved {
 }
 
 /// For an operation that a node has never served: which nodes do, and how to declare that.
-fn never_served(test: &Test, pending: &Pending) -> Option<String> {
-    let nodes = test.all_nodes();
-    let declaration = match Some(test.spec()).filter(|_| test.maelstrom().is_none()) {
+fn never_served(plan: &Plan, pending: &Pending) -> Option<String> {
+    let nodes = plan.all_nodes();
+    let declaration = match Some(plan.spec()).filter(|_| plan.maelstrom().is_none()) {
         None => "",
         Some(_) if pending.has_role => "; if that is intended, set `standbys = true` in the system file",
         Some(_) => {
@@ -213,14 +213,14 @@ fn never_served(test: &Test, pending: &Pending) -> Option<String> {
     Some(format!(
         "{} has never served {}, although {} does{declaration}",
         nodes[pending.node],
-        name(test, pending),
+        name(plan, pending),
         nodes[*pending.serving_peers.first()?]
     ))
 }
 
 /// Where to find the logs of the nodes. A run does not store those of an existing cluster.
-pub(super) fn see_node_logs(test: &Test) -> &'static str {
-    match test.is_external() {
+pub(super) fn see_node_logs(plan: &Plan) -> &'static str {
+    match plan.is_external() {
         true => "see the servers' own logs",
         false => "see the logs in the run's nodes/ directory",
     }
@@ -239,16 +239,16 @@ fn group_by<'a>(
 }
 
 /// The operations as a list with `or`.
-fn operations(test: &Test, pending: &[&Pending]) -> String {
+fn operations(plan: &Plan, pending: &[&Pending]) -> String {
     list(pending.iter().map(|it| match it.key {
-        Some(key) => format!("{} of key {key}", name(test, it)),
-        None => name(test, it),
+        Some(key) => format!("{} of key {key}", name(plan, it)),
+        None => name(plan, it),
     }))
 }
 
-fn name(test: &Test, pending: &Pending) -> String {
-    match pending.read_mode.filter(|_| test.read_modes.len() > 1) {
-        Some(mode) => format!("{} ({})", pending.operation, test.read_modes[mode].name),
+fn name(plan: &Plan, pending: &Pending) -> String {
+    match pending.read_mode.filter(|_| plan.read_modes.len() > 1) {
+        Some(mode) => format!("{} ({})", pending.operation, plan.read_modes[mode].name),
         None => pending.operation.clone(),
     }
 }
@@ -268,27 +268,27 @@ fn list(names: impl Iterator<Item = String>) -> String {
 mod tests {
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
     use crate::config::registry::Registry;
     use crate::recording::Failure;
     use std::time::Duration;
 
-    fn test() -> Test {
+    fn plan() -> Plan {
         configure(
-            TestOptions::from_command("splitbrain run").unwrap(),
+            Options::from_command("splitbrain run").unwrap(),
             &Registry::default(),
         )
         .unwrap()
     }
 
     fn outcome(change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
-        outcome_of(&test(), change)
+        outcome_of(&plan(), change)
     }
 
-    fn outcome_of(test: &Test, change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
+    fn outcome_of(plan: &Plan, change: impl FnOnce(&mut Unserved)) -> RuleOutcome {
         let violate =
             |reason: &str| findings::of_claim(&SERVICE.broken("raft", reason.to_owned(), Vec::new()));
-        unserved(change).outcome(test, std::slice::from_ref(&test.store), violate)
+        unserved(change).outcome(plan, std::slice::from_ref(&plan.store), violate)
     }
 
     fn unserved(change: impl FnOnce(&mut Unserved)) -> Unserved {
@@ -423,7 +423,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(
                 unserved(unchecked)
-                    .limits(&test())
+                    .limits(&plan())
                     .into_iter()
                     .map(|it| it.detail)
             ),
@@ -433,18 +433,18 @@ mod tests {
                 "n4 served no write after the faults, which is not required of a node with corrupted files"
             ]
         );
-        assert_eq!(unserved(|_| {}).limits(&test()), []);
+        assert_eq!(unserved(|_| {}).limits(&plan()), []);
     }
 
     #[test]
     fn a_space_in_the_directory_of_a_run_does_not_change_the_message() {
-        let (store, mut test) = (
+        let (store, mut plan) = (
             tempfile::Builder::new().prefix("a job").tempdir().unwrap(),
-            test(),
+            plan(),
         );
-        test.edit().store = store.path().canonicalize().unwrap();
-        let error = format!("cannot open {}/a/nodes/n2/data/wal", test.store.display());
-        let RuleOutcome::Violated(finding) = outcome_of(&test, |it| it.pending[0].last_failure.error = error)
+        plan.edit().store = store.path().canonicalize().unwrap();
+        let error = format!("cannot open {}/a/nodes/n2/data/wal", plan.store.display());
+        let RuleOutcome::Violated(finding) = outcome_of(&plan, |it| it.pending[0].last_failure.error = error)
         else {
             panic!()
         };
@@ -462,8 +462,8 @@ mod tests {
             "splitbrain run --system {} --nemesis none --allow-external",
             file.display()
         );
-        let existing = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let existing = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(see_node_logs(&existing), "see the servers' own logs");
-        assert!(see_node_logs(&test()).contains("nodes/"));
+        assert!(see_node_logs(&plan()).contains("nodes/"));
     }
 }

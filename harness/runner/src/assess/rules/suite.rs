@@ -7,7 +7,7 @@ use super::early_stop;
 use crate::assess::names::{COMMANDS_DURING_FAULTS, SUITE};
 use crate::assess::outcome::{Outcome, condition};
 use crate::assess::{Recording, findings};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::output;
 use crate::recording::SuiteOutcome;
 use crate::suite::{ALWAYS, FORBIDDEN_LOG};
@@ -16,13 +16,13 @@ use crate::suite::{ALWAYS, FORBIDDEN_LOG};
 const FAULTS_LISTED: usize = 8;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    let (test, suite) = (&run.test, &run.facts.suite);
+    let (plan, suite) = (&run.plan, &run.facts.suite);
     let all = assertions(suite, &run.faults);
-    let mut outcomes = Vec::from_iter(claims(&test.system, &all).into_iter().map(Outcome::Claim));
+    let mut outcomes = Vec::from_iter(claims(&plan.system, &all).into_iter().map(Outcome::Claim));
     let lines = [all.as_slice(), &suite.other_lines].concat();
     let violations = Vec::from_iter(lines.iter().filter_map(|it| Some((it, it.violation.as_ref()?))));
     let directories = run.directories(&run.facts.setting.directory);
-    for (mut finding, (assertion, violation)) in findings::of_claims(&claims(&test.system, &lines))
+    for (mut finding, (assertion, violation)) in findings::of_claims(&claims(&plan.system, &lines))
         .into_iter()
         .zip(&violations)
     {
@@ -30,15 +30,15 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         // One pattern can match the lines of several bugs.
         let line = output::without_path_delimiters(&violation.details, &directories);
         finding.message = (assertion.kind == FORBIDDEN_LOG).then(|| output::normalized(&line));
-        finding.node = test.all_nodes().into_iter().find(|node| *node == violation.place);
+        finding.node = plan.all_nodes().into_iter().find(|node| *node == violation.place);
         outcomes.push(Outcome::Finding(finding));
     }
     outcomes.extend(suite.dropped_lines.iter().cloned().map(Outcome::Finding));
-    if test.stops_on_violation() && !violations.is_empty() {
+    if plan.stops_on_violation() && !violations.is_empty() {
         outcomes.push(early_stop::gap("failed assertion or forbidden line"));
     }
     outcomes.extend(
-        conditions(test, suite, &run.faults)
+        conditions(plan, suite, &run.faults)
             .into_iter()
             .map(Outcome::Condition),
     );
@@ -123,7 +123,7 @@ fn could_have_failed(assertion: &Assertion) -> bool {
 }
 
 /// The conditions for a pass.
-fn conditions(test: &Test, suite: &SuiteOutcome, faults: &[FaultRecord]) -> Vec<Condition> {
+fn conditions(plan: &Plan, suite: &SuiteOutcome, faults: &[FaultRecord]) -> Vec<Condition> {
     let mut problems = suite.doubts.clone();
     // An `unreachable` assertion passes even if its program does nothing.
     let was_evaluated = |assertion: &Assertion| {
@@ -131,7 +131,7 @@ fn conditions(test: &Test, suite: &SuiteOutcome, faults: &[FaultRecord]) -> Vec<
             && assertion.kind != "unreachable"
             && (!suite.only_precedes_faults || assertion.kind.starts_with(ALWAYS))
     };
-    if test.is_driverless() && !suite.assertions.iter().any(was_evaluated) {
+    if plan.is_driverless() && !suite.assertions.iter().any(was_evaluated) {
         problems.push(
             "no test command completed during or after the load, and no `always` assertion was evaluated"
                 .to_owned(),
@@ -153,7 +153,7 @@ fn conditions(test: &Test, suite: &SuiteOutcome, faults: &[FaultRecord]) -> Vec<
     conditions.extend(reached(&suite.assertions));
     if let Some(overlapped) = suite
         .overlapped_faults
-        .filter(|_| test.is_driverless() && !faults.is_empty())
+        .filter(|_| plan.is_driverless() && !faults.is_empty())
     {
         let problem = (!overlapped).then(|| "no test command ran during a fault".to_owned());
         let advice =

@@ -11,10 +11,10 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 }
 
 fn evaluate(run: &Recording) -> Option<Condition> {
-    run.test.faults.schedule.triggers().next()?;
+    run.plan.faults.schedule.triggers().next()?;
     let problem = |(id, reason): &(u32, String)| {
         let fault = run
-            .test
+            .plan
             .faults
             .schedule
             .events

@@ -9,23 +9,23 @@ use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
 use crate::assess::outcome::{Outcome, condition, conditions};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
-    conditions(evaluate(&run.test, &run.facts.effects).filter(|_| run.facts.reach.is_some()))
+    conditions(evaluate(&run.plan, &run.facts.effects).filter(|_| run.facts.reach.is_some()))
 }
 
 /// The condition, if it is not met.
-fn evaluate(test: &Test, effects: &[Effects]) -> Option<Condition> {
-    if test.options.schedule.is_some() || !test.faults.kinds.contains(&FaultKind::Upgrade) {
+fn evaluate(plan: &Plan, effects: &[Effects]) -> Option<Condition> {
+    if plan.options.schedule.is_some() || !plan.faults.kinds.contains(&FaultKind::Upgrade) {
         return None;
     }
     let round_trip = FaultSpec::upgrade(UpgradeVariant::RoundTrip);
     let changes: BTreeSet<(Node, bool)> = effects.iter().filter_map(|it| it.version_change).collect();
     of_changes(
         &changes,
-        test.all_nodes().len(),
-        test.faults.variants.contains(&round_trip),
+        plan.all_nodes().len(),
+        plan.faults.variants.contains(&round_trip),
     )
 }
 

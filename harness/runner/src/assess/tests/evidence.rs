@@ -12,9 +12,9 @@ use crate::assess::{Recording, evaluate};
 use crate::check::RunHistory;
 use crate::config::configure;
 use crate::config::defaults::OK_OPS_MIN;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::recording::{Change, Event, Facts, FinalReads, Recovery};
 
 /// Ten ok ops of every kind at each of the given times.
@@ -50,7 +50,7 @@ fn history(times: &[u64]) -> History {
 
 /// A run with one fault at the leader, from 1,000 to 2,000 ns, that meets every condition.
 struct Run {
-    test: Test,
+    plan: Plan,
     history: History,
     faults: Vec<FaultRecord>,
     failovers: usize,
@@ -60,9 +60,9 @@ struct Run {
 impl Run {
     fn new(options: &str) -> Self {
         let line = format!("splitbrain run --nemesis kill --seed 1 {options}");
-        let mut test = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
-        test.edit().faults.schedule.events.truncate(1);
-        test.edit().read_modes.truncate(2);
+        let mut plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        plan.edit().faults.schedule.events.truncate(1);
+        plan.edit().read_modes.truncate(2);
         let fault = FaultRecord {
             id: 0,
             kind: "kill".into(),
@@ -75,7 +75,7 @@ impl Run {
             ..FaultRecord::default()
         };
         Self {
-            test,
+            plan,
             history: history(&[0, 3_000]),
             faults: vec![fault],
             failovers: 1,
@@ -107,7 +107,7 @@ impl Run {
         }
         let mut examined = Examined::default();
         examined.run = RunHistory::of_registers(self.history.clone());
-        let mut all = evaluate(Recording::new(self.test.clone(), facts, examined).unwrap())
+        let mut all = evaluate(Recording::new(self.plan.clone(), facts, examined).unwrap())
             .results
             .evidence;
         all.retain(|condition| !condition.met);
@@ -228,7 +228,7 @@ fn every_read_mode_must_return_a_written_value() {
         .iter_mut()
         .filter(|op| op.read_mode == Some(ReadModeId(1)));
     of_mode.for_each(|op| op.observed = Some(None));
-    let expected = format!("no {} read returned", run.test.read_modes[1].name);
+    let expected = format!("no {} read returned", run.plan.read_modes[1].name);
     run.misses("writes-read-back", &expected, "does not return");
 }
 

@@ -19,8 +19,8 @@ use tempfile::TempDir;
 
 use super::{assess, stored};
 use crate::config::Speed;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::history::read_json_lines;
 use crate::recording::{Cause, Comparison, Event, Failure, Mismatch, Pending, Repetition, Setting, Unserved};
 use crate::store::{RunDirectory, compaction};
@@ -339,9 +339,9 @@ fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
     let run = Run::of("failover")
         .edit(|events| *events = vec![began, Event::Error("no network".to_owned()), Event::Finished]);
     fs::remove_file(run.directory().history()).unwrap();
-    let mut test = crate::read_plan(&run.directory(), &Registry::default()).unwrap();
-    test.edit().speed = Speed::Times(4);
-    fs::write(run.directory().test_json(), test.to_json()).unwrap();
+    let mut plan = crate::read_plan(&run.directory(), &Registry::default()).unwrap();
+    plan.edit().speed = Speed::Times(4);
+    fs::write(run.directory().test_json(), plan.to_json()).unwrap();
     let assessment = run.results().assessment;
     assert_eq!(Vec::from_iter(assessment.runs()), [Path::new("faster")]);
     assert_eq!(assessment.errors, ["no network"]);

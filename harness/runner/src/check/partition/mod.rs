@@ -33,7 +33,7 @@ use super::run_history::Omitted;
 use super::sessions::{clients_moved, is_reportable};
 use super::{RunHistory, memory, run_history};
 use crate::config::catalog;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::output;
 
@@ -55,24 +55,24 @@ pub(super) fn ops_that_fit() -> u64 {
 }
 
 /// Whether the history of a run of `test` can be checked in parts.
-pub(super) fn is_possible(test: &Test) -> bool {
+pub(super) fn is_possible(plan: &Plan) -> bool {
     let is_local = |claim: &str| catalog::model(claim).is_ok_and(|model| Floors::new(model).is_none());
-    let is_divisible = match test.versions() {
-        Ok(Some(VersionScope::AllKeys)) => has_floors(test),
-        _ => test.read_modes.iter().all(|mode| is_local(&mode.claim)),
+    let is_divisible = match plan.versions() {
+        Ok(Some(VersionScope::AllKeys)) => has_floors(plan),
+        _ => plan.read_modes.iter().all(|mode| is_local(&mode.claim)),
     };
-    test.ops().is_none() && !test.sights && is_divisible
+    plan.ops().is_none() && !plan.sights && is_divisible
 }
 
 /// Whether [`Floors`] apply. A user's system may give one version to several writes, which changes the meaning of all
 /// others.
-fn has_floors(test: &Test) -> bool {
-    matches!(test.versions(), Ok(Some(VersionScope::AllKeys))) && test.has_exact_versions()
+fn has_floors(plan: &Plan) -> bool {
+    matches!(plan.versions(), Ok(Some(VersionScope::AllKeys))) && plan.has_exact_versions()
 }
 
 /// A history on disk that is checked in parts.
 pub(super) struct Parts<'a> {
-    pub(super) test: &'a Test,
+    pub(super) plan: &'a Plan,
     pub(super) file: &'a Path,
     /// How many ops it has, how many a part is to have, and how many a part may have.
     pub(super) ops: u64,
@@ -83,7 +83,7 @@ pub(super) struct Parts<'a> {
 
 /// The state of a check.
 struct Progress<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     /// Without them, the history is only sampled.
     limits: Option<&'a CheckOptions>,
     spill: Spill,
@@ -98,13 +98,13 @@ struct Progress<'a> {
 }
 
 impl<'a> Parts<'a> {
-    pub(super) fn new(test: &'a Test, file: &'a Path, ops: u64) -> Self {
+    pub(super) fn new(plan: &'a Plan, file: &'a Path, ops: u64) -> Self {
         let part_ops_max = ops_that_fit();
         let part_ops = (part_ops_max / 4)
             .min(32 * ops.isqrt())
             .clamp(PART_OPS_MIN, PART_OPS);
         Self {
-            test,
+            plan,
             file,
             ops,
             part_ops,
@@ -124,10 +124,10 @@ impl<'a> Parts<'a> {
         shown: &[CounterexampleOp],
         each: &mut dyn FnMut(&History),
     ) -> Result<long::Outcome> {
-        let test = self.test;
+        let plan = self.plan;
         let mut progress = self.begin(limits)?;
         let mut sample = Sample::new(self.ops);
-        for (at, mode) in test.read_modes.iter().enumerate().filter(|_| limits.is_some()) {
+        for (at, mode) in plan.read_modes.iter().enumerate().filter(|_| limits.is_some()) {
             progress
                 .floors
                 .extend(Floors::new(catalog::model(&mode.claim)?).map(|floors| (at, floors, None)));
@@ -148,8 +148,8 @@ impl<'a> Parts<'a> {
             keys_together: progress.conclude(gap.as_deref()),
         };
         drop(progress.spill);
-        let (history, stale) = sample.finish(empty(test));
-        for (mode, claim) in (0..test.read_modes.len()).zip(&mut progress.checked.claims) {
+        let (history, stale) = sample.finish(empty(plan));
+        for (mode, claim) in (0..plan.read_modes.len()).zip(&mut progress.checked.claims) {
             let on_each_part = claim.strongest_model.as_ref().and_then(|name| name.parse().ok());
             if !matches!(
                 on_each_part,
@@ -172,10 +172,10 @@ impl<'a> Parts<'a> {
     fn begin(&self, limits: Option<&'a CheckOptions>) -> Result<Progress<'a>> {
         let (parts, modes) = (
             self.ops.div_ceil(self.part_ops).max(1) as usize,
-            self.test.read_modes.len(),
+            self.plan.read_modes.len(),
         );
         Ok(Progress {
-            test: self.test,
+            plan: self.plan,
             limits,
             spill: Spill::create(self.file, parts)
                 .map_err(|error| Failure::not_writable(&std::env::temp_dir(), &error))?,
@@ -190,7 +190,7 @@ impl<'a> Parts<'a> {
     /// The strongest model that holds for a read mode across keys, if that can be determined. It takes another pass,
     /// which computes the floors of every model.
     fn strongest(&self, mode: usize, have_moved: bool, limits: &CheckOptions) -> Option<Consistency> {
-        has_floors(self.test).then_some(())?;
+        has_floors(self.plan).then_some(())?;
         // The floors double the memory of an op.
         let mut progress = Self {
             part_ops: self.part_ops.div_ceil(2),
@@ -218,7 +218,7 @@ impl<'a> Parts<'a> {
                 held.retain(|stronger| !stronger.implies(*model));
             }
         }
-        let claim = &self.test.read_modes[mode].claim;
+        let claim = &self.plan.read_modes[mode].claim;
         held.into_iter()
             .find(|model| is_reportable(*model, claim, have_moved))
     }
@@ -232,7 +232,7 @@ impl<'a> Parts<'a> {
         shown: &[CounterexampleOp],
         each: &mut dyn FnMut(&History),
     ) -> Result<()> {
-        let (test, mut sharing) = (self.test, Vec::new());
+        let (plan, mut sharing) = (self.plan, Vec::new());
         let failed = |error: io::Error| {
             Failure::host(format!(
                 "cannot read the temporary files next to the history: {error}; run `splitbrain check` on the run directory"
@@ -248,7 +248,7 @@ impl<'a> Parts<'a> {
             each(history);
             progress.check(&run, &indices, sample, &|_| true)?;
             progress.screen(history, &floors);
-            let ordered = Ordered::new(history, test.versions()?, test.has_exact_versions());
+            let ordered = Ordered::new(history, plan.versions()?, plan.has_exact_versions());
             let stale = stale_reads(&ordered.history);
             let limits = progress.limits;
             let is_of_load = |op: &Op| limits.is_none_or(|it| it.is_of_load(op.invoked_ns));
@@ -310,7 +310,7 @@ impl Progress<'_> {
         file: &Path,
         keep: &mut dyn FnMut(OpIndex, &Op) -> bool,
     ) -> Result<(Vec<String>, Option<Version>)> {
-        let must_differ = self.test.versions()? == Some(VersionScope::AllKeys);
+        let must_differ = self.plan.versions()? == Some(VersionScope::AllKeys);
         // A bit for each version, since most systems count densely.
         let (mut taken, mut shared, mut floors) = (HashMap::<u64, u64>::new(), None, Vec::new());
         let warning = run_history::open(file).and_then(|(mut input, name)| {
@@ -358,7 +358,7 @@ impl Progress<'_> {
         Ok((
             RunHistory::of_registers(History {
                 ops,
-                ..empty(self.test)
+                ..empty(self.plan)
             }),
             indices,
             floors,
@@ -377,8 +377,8 @@ impl Progress<'_> {
             return Ok(());
         };
         // Only the whole history must have enough reads.
-        let checker = run.checker(context(self.test)?);
-        let mut checked = check_claims_with(self.test, &run.history, &*checker, 0, &limits.renewed())?;
+        let checker = run.checker(context(self.plan)?);
+        let mut checked = check_claims_with(self.plan, &run.history, &*checker, 0, &limits.renewed())?;
         checked.claims.retain(|claim| counts(claim.verdict));
         if !counts(ClaimVerdict::Valid) {
             // These ops were counted before.
@@ -424,11 +424,11 @@ impl Progress<'_> {
         let mut needs_whole = false;
         let is_empty = self.checked.claims.is_empty();
         if is_empty {
-            self.checked = Checked::empty(self.test);
+            self.checked = Checked::empty(self.plan);
         }
         for (mode, (claim, (ops, reads))) in self.checked.claims.iter_mut().zip(&self.counts).enumerate() {
             self.lags[mode].set_rates(&mut claim.staleness);
-            let too_few = ((*reads as u64) < self.test.ok_ops_min()).then(|| too_few_reads(*reads as u64));
+            let too_few = ((*reads as u64) < self.plan.ok_ops_min()).then(|| too_few_reads(*reads as u64));
             // That the checker did not finish matters more than the number of reads.
             let is_undecided = gap.is_none() && !is_empty && claim.verdict == ClaimVerdict::Unknown;
             let is_complete = gap.is_none();
@@ -463,8 +463,8 @@ impl Progress<'_> {
 }
 
 /// A history without ops.
-pub(super) fn empty(test: &Test) -> History {
-    let header = test.header();
+pub(super) fn empty(plan: &Plan) -> History {
+    let header = plan.header();
     History {
         nodes: header.nodes,
         read_modes: header.read_modes,

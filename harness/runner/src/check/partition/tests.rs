@@ -13,9 +13,9 @@ use crate::check::claims::check_claims;
 use crate::check::long::Outcome;
 use crate::check::run_options;
 use crate::check::{RunHistory, memory};
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::workload::Random;
 
 const OPS: u64 = 3000;
@@ -32,11 +32,11 @@ enum Flaw {
 }
 
 /// Writes a history in which the first read mode is served by the leader, and the second by a node that lags.
-fn write(test: &Test, path: &Path, flaw: Flaw) {
+fn write(plan: &Plan, path: &Path, flaw: Flaw) {
     let mut writer = NativeWriter::in_scope(
         File::create(path).unwrap(),
-        &test.header(),
-        test.versions().unwrap(),
+        &plan.header(),
+        plan.versions().unwrap(),
     )
     .unwrap();
     let (mut random, mut log) = (Random::new(1, "history"), Vec::<Key>::new());
@@ -97,23 +97,23 @@ fn write(test: &Test, path: &Path, flaw: Flaw) {
     writer.flush().unwrap();
 }
 
-fn test() -> Test {
+fn plan() -> Plan {
     let line = "splitbrain run --read-mode log,follower-local";
-    crate::config::configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap()
+    crate::config::configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap()
 }
 
-fn limits(test: &Test) -> CheckOptions {
+fn limits(plan: &Plan) -> CheckOptions {
     // The last quarter of the history stands for the final reads.
-    run_options(test.check_time_limit).for_run(splitbrain_check::RunTimes {
+    run_options(plan.check_time_limit).for_run(splitbrain_check::RunTimes {
         load_end_ns: Some(10 * (OPS - OPS / 4)),
         final_state_ns: None,
     })
 }
 
-fn parts<'a>(test: &'a Test, file: &'a Path) -> Parts<'a> {
+fn parts<'a>(plan: &'a Plan, file: &'a Path) -> Parts<'a> {
     Parts {
         part_ops: OPS / KEYS * 2,
-        ..Parts::new(test, file, OPS)
+        ..Parts::new(plan, file, OPS)
     }
 }
 
@@ -123,19 +123,19 @@ fn verdicts(outcome: &Outcome) -> Vec<ClaimVerdict> {
 
 #[test]
 fn a_part_that_does_not_fit_into_memory_makes_the_claims_unknown() {
-    let (test, file) = (test(), tempfile::NamedTempFile::new().unwrap());
-    write(&test, file.path(), Flaw::None);
+    let (plan, file) = (plan(), tempfile::NamedTempFile::new().unwrap());
+    write(&plan, file.path(), Flaw::None);
     // Some of the parts fit, and then none.
     for (part_ops_max, fit) in [(OPS / KEYS * 2, 1..OPS), (0, 0..1)] {
         let (parts, mut seen) = (
             Parts {
                 part_ops_max,
-                ..parts(&test, file.path())
+                ..parts(&plan, file.path())
             },
             0,
         );
         let outcome = parts
-            .check(Some(&limits(&test)), &[], &mut |part| {
+            .check(Some(&limits(&plan)), &[], &mut |part| {
                 seen += part.ops.len() as u64;
             })
             .unwrap();
@@ -148,12 +148,12 @@ fn a_part_that_does_not_fit_into_memory_makes_the_claims_unknown() {
 
 #[test]
 fn a_violation_survives_the_loss_of_later_parts() {
-    let (test, directory) = (test(), tempfile::tempdir().unwrap());
+    let (plan, directory) = (plan(), tempfile::tempdir().unwrap());
     let file = directory.path().join("history.jsonl");
     // These parts are too large for their buffers. Those after the one with the stale read are lost.
     let parts = Parts {
         part_ops: OPS / 3,
-        ..Parts::new(&test, &file, OPS)
+        ..Parts::new(&plan, &file, OPS)
     };
     let mut remove = |part: &History| {
         if part.ops.iter().all(|op| op.invoked_ns != 10 * (OPS / 2 + 1)) {
@@ -166,15 +166,15 @@ fn a_violation_survives_the_loss_of_later_parts() {
             .filter(|path| path.is_dir())
             .for_each(|path| std::fs::remove_dir_all(path).unwrap());
     };
-    write(&test, &file, Flaw::StaleRead);
-    let outcome = parts.check(Some(&limits(&test)), &[], &mut remove).unwrap();
+    write(&plan, &file, Flaw::StaleRead);
+    let outcome = parts.check(Some(&limits(&plan)), &[], &mut remove).unwrap();
     assert_eq!(verdicts(&outcome), [ClaimVerdict::Invalid, ClaimVerdict::Unknown]);
     assert!(outcome.gap.unwrap().contains("cannot read the temporary files"));
 }
 
 #[test]
 fn a_history_has_the_same_verdicts_in_parts_as_whole() {
-    let test = test();
+    let plan = plan();
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("history.jsonl");
     for flaw in [
@@ -183,11 +183,11 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
         Flaw::NodeGoesBack,
         Flaw::SharedVersion,
     ] {
-        write(&test, &file, flaw);
-        let whole = RunHistory::read(&test, &file).unwrap();
-        let expected = check_claims(&test, &whole, &limits(&test)).unwrap();
+        write(&plan, &file, flaw);
+        let whole = RunHistory::read(&plan, &file).unwrap();
+        let expected = check_claims(&plan, &whole, &limits(&plan)).unwrap();
         let mut seen = 0;
-        let outcome = parts(&test, &file).check(Some(&limits(&test)), &[], &mut |part| {
+        let outcome = parts(&plan, &file).check(Some(&limits(&plan)), &[], &mut |part| {
             seen += part.ops.len() as u64;
         });
         let Outcome {

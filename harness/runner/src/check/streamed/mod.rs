@@ -27,16 +27,16 @@ use super::claims::context;
 use super::leases::Tolerance;
 
 use super::{RunHistory, memory, run_history};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::workload::ops::{EVENTUAL, OWN_RULE};
 use crate::workload::{OPT_IN_WORKLOADS, Ops, WORKLOADS};
 
 /// The minimum number of operations in a window of a set, a counter or a queue.
-const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };
+const WINDOW_OPS: usize = if cfg!(plan) { 12 } else { 4096 };
 /// If a window has no linearization in a file of this size, the history up to there is checked before all is loaded.
-const PREFIX_FROM_BYTES: u64 = if cfg!(test) { 0 } else { 32 << 20 };
+const PREFIX_FROM_BYTES: u64 = if cfg!(plan) { 0 } else { 32 << 20 };
 /// A pass may always use this much memory, which is half of what [`memory::at_most`] reserves.
 const MEMORY_BYTES_MIN: usize = 16 << 20;
 
@@ -45,7 +45,7 @@ const TOO_LONG: &str =
 
 /// The history of a run, on disk.
 pub(super) struct Streamed<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     context: Context<'a>,
     leases: Option<Tolerance>,
     ops: &'static Ops,
@@ -80,18 +80,18 @@ type Attempt<T = Outcome> = std::result::Result<T, Error>;
 
 impl<'a> Streamed<'a> {
     /// `None` if the workload needs its whole history, or the file cannot be streamed.
-    pub(super) fn of(test: &'a Test, file: &Path) -> Option<Self> {
+    pub(super) fn of(plan: &'a Plan, file: &Path) -> Option<Self> {
         // Other workloads may have keys in their values. The stable latencies of a Maelstrom program need every read.
         let is_built_in = WORKLOADS
             .iter()
             .chain(OPT_IN_WORKLOADS)
-            .any(|workload| workload.name == test.load.workload);
-        let ops = test.ops().filter(|_| is_built_in && test.maelstrom().is_none())?;
+            .any(|workload| workload.name == plan.load.workload);
+        let ops = plan.ops().filter(|_| is_built_in && plan.maelstrom().is_none())?;
         let (path, name) = (file.to_owned(), run_history::open(file).ok()?.1);
         let mut streamed = Self {
-            test,
-            context: context(test).ok()?,
-            leases: Tolerance::of_run(test, file),
+            plan,
+            context: context(plan).ok()?,
+            leases: Tolerance::of_run(plan, file),
             ops,
             model: ops.model.built_in()?,
             file: file.to_owned(),
@@ -115,7 +115,7 @@ impl<'a> Streamed<'a> {
                     .unwrap_or_else(PoisonError::into_inner)
                     .apply(call);
             }
-            is_selected(self.ops, call, run_history::place(call, self.test).0, modes)
+            is_selected(self.ops, call, run_history::place(call, self.plan).0, modes)
         };
         let memory_bytes = limits.limits().memory_limit_bytes.max(MEMORY_BYTES_MIN);
         Selection::new(
@@ -251,7 +251,7 @@ impl<'a> Streamed<'a> {
     }
 
     fn check_loaded(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Attempt {
-        let run = RunHistory::read(self.test, &self.file)?;
+        let run = RunHistory::read(self.plan, &self.file)?;
         Ok(run.checker(self.context).check(claim, modes, &limits.renewed())?)
     }
 

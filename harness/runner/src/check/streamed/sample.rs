@@ -25,7 +25,7 @@ impl Streamed<'_> {
         let scanned = self.stream.scan(&mut |entry| {
             let call = entry.outline();
             each(
-                run_history::as_op(call, run_history::place(call, self.test), self.ops),
+                run_history::as_op(call, run_history::place(call, self.plan), self.ops),
                 entry,
             );
             ControlFlow::Continue(())
@@ -35,7 +35,7 @@ impl Streamed<'_> {
 
     /// Passes all [requests](RunHistory::into_requests) to `each`, in batches.
     pub(in crate::check) fn requests(&self, each: &mut dyn FnMut(&History)) -> Result<()> {
-        let mut batch = empty(self.test);
+        let mut batch = empty(self.plan);
         self.visit(|op, entry| {
             batch
                 .ops
@@ -55,7 +55,7 @@ impl Streamed<'_> {
         ops: u64,
         each: &mut dyn FnMut(&History),
     ) -> Result<RunHistory<'static>> {
-        let (mut sample, mut batch) = (Sample::new(ops), empty(self.test));
+        let (mut sample, mut batch) = (Sample::new(ops), empty(self.plan));
         self.visit(|op, entry| {
             sample.push(OpIndex(entry.position()), &op);
             batch.ops.push(op);
@@ -65,7 +65,7 @@ impl Streamed<'_> {
             }
         })?;
         each(&batch);
-        let mut run = RunHistory::of_registers(sample.finish(empty(self.test)).0);
+        let mut run = RunHistory::of_registers(sample.finish(empty(self.plan)).0);
         if self.stream.is_truncated() {
             run.warnings
                 .push("the last line is truncated and was not checked".to_owned());

@@ -10,9 +10,9 @@ use crate::check::claims::context;
 use crate::check::run_options;
 
 use crate::check::RunHistory;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::history::{Buffer, Event, Response};
 use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
 use crate::workload::{Random, Thread};
@@ -156,31 +156,31 @@ impl Server {
 
 /// A history of the workload's own generator, as the recorder writes it. Some ops fail or time out, and a few of those that fail
 /// take effect.
-fn history(test: &Test, seed: u64) -> Vec<u8> {
-    let mut generator = (test.ops().unwrap().generator)(&test.load.mix, seed);
+fn history(plan: &Plan, seed: u64) -> Vec<u8> {
+    let mut generator = (plan.ops().unwrap().generator)(&plan.load.mix, seed);
     let odds = [20, 60, 200, u64::MAX][seed as usize % 4];
     let mut server = Server {
         random: Random::new(seed, "server"),
         odds,
         updates: Vec::new(),
-        has_lists: test.load.workload == "list-append",
+        has_lists: plan.load.workload == "list-append",
         queue: Vec::new(),
         holder: None,
     };
     let (mut random, mut buffer, threads) = (
         Random::new(seed, "schedule"),
-        Buffer::new(&test.header()),
-        test.load.concurrency,
+        Buffer::new(&plan.header()),
+        plan.load.concurrency,
     );
     let mut processes: Vec<u64> = (0..threads as u64).collect();
     let mut open: Vec<Option<(Op, Option<Response>)>> = vec![None; threads];
     let mut finals: Vec<Option<Value>> = vec![None; threads];
     for time in 0..2 * LOAD_STEPS + 50 {
         let thread = random.below(threads as u64) as usize;
-        let read_mode = test
+        let read_mode = plan
             .read_modes
             .iter()
-            .position(|mode| mode.name == test.load.threads[thread].read_mode)
+            .position(|mode| mode.name == plan.load.threads[thread].read_mode)
             .unwrap();
         let process = ProcessId(processes[thread]);
         let mut record = |op: &Op, response: Option<&Response>| {
@@ -248,7 +248,7 @@ fn history(test: &Test, seed: u64) -> Vec<u8> {
     buffer.take().1
 }
 
-fn test_of(workload: &str) -> Test {
+fn test_of(workload: &str) -> Plan {
     let keys = match workload {
         "log" | "watch" | "bank" => "--keys 2",
         "lock" | "unfenced-lock" => "--keys 1",
@@ -258,7 +258,7 @@ fn test_of(workload: &str) -> Test {
     let line = format!(
         "splitbrain run --workload {workload} {keys} --read-mode log,read-index --concurrency 4 --nodes 1"
     );
-    crate::config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap()
+    crate::config::configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap()
 }
 
 fn seeds(count: u64) -> std::ops::Range<u64> {
@@ -276,14 +276,14 @@ struct Coverage {
 
 /// Checks that streamed and loaded histories get the same verdicts. A rule must also give the same explanation.
 fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
-    let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
+    let (plan, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
     let mut coverage = Coverage::default();
     for seed in seeds(count) {
-        let limits = run_options(test.check_time_limit);
-        std::fs::write(&file, history(&test, seed)).unwrap();
-        let whole = RunHistory::read(&test, file.path()).unwrap();
-        let checker = whole.checker(context(&test).unwrap());
-        let Some(streamed) = Streamed::of(&test, file.path()) else {
+        let limits = run_options(plan.check_time_limit);
+        std::fs::write(&file, history(&plan, seed)).unwrap();
+        let whole = RunHistory::read(&plan, file.path()).unwrap();
+        let checker = whole.checker(context(&plan).unwrap());
+        let Some(streamed) = Streamed::of(&plan, file.path()) else {
             coverage.loaded += 1;
             continue;
         };
@@ -404,19 +404,19 @@ fn parts_of_transactions_agree_with_the_whole() {
 #[ignore = "slow; run make test-exhaustive"]
 fn excerpts_of_valid_histories_show_no_violation() {
     for workload in ["set", "counter", "pn-counter", "queue", "fifo-queue"] {
-        let (test, claim) = (test_of(workload), "linearizable");
+        let (plan, claim) = (test_of(workload), "linearizable");
         let mut checked = 0;
         for seed in seeds(100) {
-            let limits = run_options(test.check_time_limit);
+            let limits = run_options(plan.check_time_limit);
             // The server makes the most mistakes with the first seed, and none with the second.
             let files = [4 * seed, 4 * seed + 3].map(|seed| {
                 let file = tempfile::NamedTempFile::new().unwrap();
-                std::fs::write(&file, history(&test, seed)).unwrap();
+                std::fs::write(&file, history(&plan, seed)).unwrap();
                 file
             });
             let [faulty, correct] = files
                 .each_ref()
-                .map(|file| Streamed::of(&test, file.path()).unwrap());
+                .map(|file| Streamed::of(&plan, file.path()).unwrap());
             let proof =
                 (faulty.select(&[0, 1], &limits)).linearize(faulty.model, WINDOW_OPS, &limits.limits());
             let Some(Err(window)) = proof.unwrap() else {
@@ -454,11 +454,11 @@ fn a_sample_has_the_ops_and_descriptions_of_the_loaded_history() {
         "lock",
         "list-append",
     ] {
-        let (test, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
-        std::fs::write(&file, history(&test, 3)).unwrap();
+        let (plan, file) = (test_of(workload), tempfile::NamedTempFile::new().unwrap());
+        std::fs::write(&file, history(&plan, 3)).unwrap();
         let (whole, streamed) = (
-            RunHistory::read(&test, file.path()).unwrap(),
-            Streamed::of(&test, file.path()).unwrap(),
+            RunHistory::read(&plan, file.path()).unwrap(),
+            Streamed::of(&plan, file.path()).unwrap(),
         );
         let mut seen = 0;
         let mut sample = streamed.sample(1, &mut |batch| seen += batch.ops.len()).unwrap();
@@ -470,11 +470,11 @@ fn a_sample_has_the_ops_and_descriptions_of_the_loaded_history() {
 
 #[test]
 fn a_value_that_no_generator_produces_is_checked_like_any_other() {
-    let (test, file) = (test_of("log"), tempfile::NamedTempFile::new().unwrap());
-    let text = String::from_utf8(history(&test, 3)).unwrap();
+    let (plan, file) = (test_of("log"), tempfile::NamedTempFile::new().unwrap());
+    let text = String::from_utf8(history(&plan, 3)).unwrap();
     std::fs::write(&file, text.replacen("\"0\":[]", "\"0\":[[900,\"x\"]]", 1)).unwrap();
-    let limits = run_options(test.check_time_limit);
-    let found = Streamed::of(&test, file.path())
+    let limits = run_options(plan.check_time_limit);
+    let found = Streamed::of(&plan, file.path())
         .unwrap()
         .check(OWN_RULE, &[0, 1], &limits);
     assert_eq!(found.unwrap().verdict, ClaimVerdict::Invalid);

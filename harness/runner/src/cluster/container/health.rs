@@ -30,13 +30,13 @@ pub(super) fn resolve(ready: &mut Ready, of_image: &Value, is_awaited: bool) -> 
         _ if *ready == Ready::default() => Vec::new(),
         _ => return Ok(Timing::default()),
     };
-    let (options, test) = stated.split_at(stated.iter().take_while(|word| word.starts_with("--")).count());
-    let test = if test.is_empty() {
+    let (options, plan) = stated.split_at(stated.iter().take_while(|word| word.starts_with("--")).count());
+    let plan = if plan.is_empty() {
         words(&of_image["Test"])
     } else {
-        test.to_vec()
+        plan.to_vec()
     };
-    ready.command = match test.split_first() {
+    ready.command = match plan.split_first() {
         Some((kind, rest)) if kind == "CMD" => rest.to_vec(),
         Some((kind, rest)) if kind == "CMD-SHELL" => {
             [&["/bin/sh".to_owned(), "-c".to_owned()], rest].concat()

@@ -20,7 +20,7 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_systems::SystemSpec;
 
 use super::readiness::Timing;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::recording::Containers;
 pub(super) use enter::{Entered, enter};
 pub(super) use prepare::{DATA, connect, prepare};
@@ -32,13 +32,13 @@ pub(crate) const MISSING_IDS: &str = "hint: without subordinate IDs, an entrypoi
      see `splitbrain doctor`";
 
 /// What the images and volumes of a test imply. The images must have been provided.
-pub(crate) fn observe(test: &Test) -> Containers {
-    let (without_volumes, has_no_volume) = prepare::without_volumes(test);
-    let mut with_shared_volumes = Node::range(test.all_nodes().len() as u16);
-    with_shared_volumes.retain(|node| prepare::shares_volumes(test, node.index()));
+pub(crate) fn observe(plan: &Plan) -> Containers {
+    let (without_volumes, has_no_volume) = prepare::without_volumes(plan);
+    let mut with_shared_volumes = Node::range(plan.all_nodes().len() as u16);
+    with_shared_volumes.retain(|node| prepare::shares_volumes(plan, node.index()));
     Containers {
-        description: prepare::describe(test),
-        lacks_ids: test.spec().has_containers() && !user::has_all_ids(),
+        description: prepare::describe(plan),
+        lacks_ids: plan.spec().has_containers() && !user::has_all_ids(),
         without_volumes,
         has_no_volume,
         with_shared_volumes,

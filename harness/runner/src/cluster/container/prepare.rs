@@ -17,7 +17,7 @@ use splitbrain_systems::{Container, NodePlan, Site, Volume, state_dir};
 use super::{Mount, Runtime, dns, health, runtime_file, user, volumes};
 use crate::cluster::nodes::render;
 use crate::cluster::readiness::Timing;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{self, Image};
 
@@ -30,12 +30,12 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 const OWNED_BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes of a test that has containers, with placeholder data directories.
-fn sample(test: &Test) -> Result<Vec<NodePlan>> {
-    let Some(file) = Some(test.spec()).filter(|file| file.has_containers()) else {
+fn sample(plan: &Plan) -> Result<Vec<NodePlan>> {
+    let Some(file) = Some(plan.spec()).filter(|file| file.has_containers()) else {
         return Ok(Vec::new());
     };
     let data = &|node: NodeId| Path::new(DATA).join(node.to_string());
-    test.at_sample_site(|site| Ok(render(file, test, Site { data, ..site })?.nodes))
+    plan.at_sample_site(|site| Ok(render(file, plan, Site { data, ..site })?.nodes))
 }
 
 fn image_of(node: &NodePlan, container: &Container) -> Result<&'static Image> {
@@ -43,8 +43,8 @@ fn image_of(node: &NodePlan, container: &Container) -> Result<&'static Image> {
 }
 
 /// Gets the images of a test, and checks its containers. Must be called outside the sandbox, which has no network.
-pub(crate) fn provide(test: &Test) -> Result<()> {
-    for mut node in sample(test)? {
+pub(crate) fn provide(plan: &Plan) -> Result<()> {
+    for mut node in sample(plan)? {
         if let Some(container) = node.container.clone() {
             let checked = volumes::check(&node, &container);
             checked.map_err(|problem| Failure::Usage(format!("{}: {problem}", container.hostname)))?;
@@ -55,9 +55,9 @@ pub(crate) fn provide(test: &Test) -> Result<()> {
 }
 
 /// The paths of the host that the containers of a test use.
-pub(crate) fn host_paths(test: &Test) -> Result<Vec<PathBuf>> {
+pub(crate) fn host_paths(plan: &Plan) -> Result<Vec<PathBuf>> {
     let mut paths = vec![image::cache()];
-    for node in sample(test)? {
+    for node in sample(plan)? {
         let volumes = node
             .container
             .iter()
@@ -73,9 +73,9 @@ pub(crate) fn host_paths(test: &Test) -> Result<Vec<PathBuf>> {
 }
 
 /// Which node is which container, a sentence per image, and which of their mounts are not shared.
-pub(crate) fn describe(test: &Test) -> Vec<String> {
+pub(crate) fn describe(plan: &Plan) -> Vec<String> {
     let mut images: Vec<(String, Vec<String>)> = Vec::new();
-    let nodes = sample(test).unwrap_or_default();
+    let nodes = sample(plan).unwrap_or_default();
     for node in &nodes {
         let Some(container) = &node.container else {
             continue;
@@ -111,8 +111,8 @@ fn mounts(nodes: &[NodePlan], index: usize, with_faults: usize) -> Result<Vec<Mo
 }
 
 /// The host names of the containers that are subject to faults but keep nothing on their disks, and whether none of them does.
-pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
-    let (nodes, with_faults) = (sample(test).unwrap_or_default(), test.all_nodes().len());
+pub(crate) fn without_volumes(plan: &Plan) -> (Vec<String>, bool) {
+    let (nodes, with_faults) = (sample(plan).unwrap_or_default(), plan.all_nodes().len());
     let (mut names, mut is_used) = (Vec::new(), nodes.is_empty());
     for (index, node) in nodes.iter().enumerate().take(with_faults) {
         let is_on_disk = |mount: &Mount| {
@@ -136,8 +136,8 @@ pub(crate) fn without_volumes(test: &Test) -> (Vec<String>, bool) {
 }
 
 /// Whether a node that is subject to faults can write to a volume that is on no node's disk.
-pub(crate) fn shares_volumes(test: &Test, index: usize) -> bool {
-    let nodes = sample(test).unwrap_or_default();
+pub(crate) fn shares_volumes(plan: &Plan, index: usize) -> bool {
+    let nodes = sample(plan).unwrap_or_default();
     let is_shared = |mount: &Mount| {
         !mount.is_read_only
             && mount
@@ -146,7 +146,7 @@ pub(crate) fn shares_volumes(test: &Test, index: usize) -> bool {
                 .is_some_and(|it| it.starts_with(volumes::SHARED))
     };
     index < nodes.len()
-        && mounts(&nodes, index, test.all_nodes().len()).is_ok_and(|mounts| mounts.iter().any(is_shared))
+        && mounts(&nodes, index, plan.all_nodes().len()).is_ok_and(|mounts| mounts.iter().any(is_shared))
 }
 
 pub(super) fn words(list: &Value) -> Vec<String> {
@@ -294,7 +294,7 @@ pub(in crate::cluster) fn connect(nodes: &[NodePlan], network: &Network) -> Resu
     for (node, _) in (1..)
         .map(Node)
         .zip(nodes)
-        .filter(|(_, plan)| plan.container.is_some())
+        .filter(|(_, rendered)| rendered.container.is_some())
     {
         network
             .add_default_route(node)

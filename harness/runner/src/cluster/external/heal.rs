@@ -5,8 +5,8 @@ use std::path::Path;
 use splitbrain_nemesis::node::Node;
 
 use super::{External, Pending};
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;

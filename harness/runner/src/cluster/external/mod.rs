@@ -31,7 +31,7 @@ use self::pending::Pending;
 use super::command::shown;
 use super::deployment::{Deployment, Kind};
 use super::nodes::Cluster;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::{catalog, rerun};
 use crate::failure::{FIX_PREFIX, Failure, Result};
 use crate::output;
@@ -83,10 +83,10 @@ fn reach(address: &Address, default_port: u16) -> io::Result<SocketAddr> {
 
 impl External {
     /// Resolves the addresses, and checks that each accepts a connection.
-    fn connect(test: &Test, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
+    fn connect(plan: &Plan, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
         let (port, addresses) = (system.properties().driver.port(), system.spec().addresses());
         let (mut addrs, mut problems) = (Vec::new(), Vec::new());
-        for (node, address) in test.cluster.nodes.iter().zip(addresses) {
+        for (node, address) in plan.cluster.nodes.iter().zip(addresses) {
             match reach(address, port) {
                 Ok(addr) => addrs.push(addr),
                 Err(error) => problems.push(format!(
@@ -122,9 +122,9 @@ impl External {
         let nodes = (1..).zip(&addrs).map(at).collect();
         let placement = Placement {
             addrs,
-            key_prefix: test.load.key_prefix.clone(),
+            key_prefix: plan.load.key_prefix.clone(),
         };
-        let (external, driver) = Self::new(test, run.path(), Pending::new(placement))?;
+        let (external, driver) = Self::new(plan, run.path(), Pending::new(placement))?;
         let driver = driver.into();
         Ok(Cluster::new(
             &EXISTING,
@@ -135,30 +135,30 @@ impl External {
         ))
     }
 
-    fn new(test: &Test, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
-        let spec = Some(test.spec()).filter(|_| test.is_external());
+    fn new(plan: &Plan, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
+        let spec = Some(plan.spec()).filter(|_| plan.is_external());
         let spec =
             spec.ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
-        let (driver, logs) = (test.system()?.plain_driver(), directory);
-        let plan = test
+        let (driver, logs) = (plan.system()?.plain_driver(), directory);
+        let rendered = plan
             .at_sample_site(|site| spec.plan_external(driver, &Site { logs, ..site }, &pending.placement));
-        let plan = plan.map_err(|error| Failure::Usage(spec.explain(&error)))?;
-        let mut scheduled: Vec<String> = (test.faults.schedule.events.iter())
+        let rendered = rendered.map_err(|error| Failure::Usage(spec.explain(&error)))?;
+        let mut scheduled: Vec<String> = (plan.faults.schedule.events.iter())
             .map(|fault| fault.variant.command_name().to_owned())
             .collect();
         scheduled.sort_unstable();
         scheduled.dedup();
         let external = Self {
             spec: spec.clone(),
-            hosts: plan.hosts,
+            hosts: rendered.hosts,
             directory: directory.to_owned(),
             scheduled,
-            overtime: Duration::from_millis(test.faults.schedule.failover_wait_ms.unwrap_or(0))
+            overtime: Duration::from_millis(plan.faults.schedule.failover_wait_ms.unwrap_or(0))
                 + EXPIRY_MARGIN,
             pending: Mutex::new(pending),
             without_traffic: Mutex::default(),
         };
-        Ok((external, plan.driver))
+        Ok((external, rendered.driver))
     }
 
     fn pending(&self) -> MutexGuard<'_, Pending> {

@@ -25,8 +25,8 @@ use crate::cluster::{
 };
 use crate::config::catalog;
 use crate::config::minority::corruptible_nodes;
+use crate::config::plan::Plan;
 use crate::config::profile::Profile;
-use crate::config::test_file::Test;
 use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
 use crate::store::RunDirectory;
@@ -75,19 +75,19 @@ impl Deployment for Managed {
     }
 }
 
-fn build(test: &Test, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
+fn build(plan: &Plan, system: &TestedSystem, run: &RunDirectory) -> Result<Cluster> {
     // This process runs no other cluster.
-    Node::display_from(test.first_node());
-    let count = u16::try_from(test.all_nodes().len()).unwrap_or(u16::MAX);
+    Node::display_from(plan.first_node());
+    let count = u16::try_from(plan.all_nodes().len()).unwrap_or(u16::MAX);
     let exempt = system.spec().group_nodes(false);
     let builder = Builder {
-        test,
+        plan,
         system: system.clone(),
         run,
         count,
         all: Node::range(count + exempt),
-        upgrade: upgraded(test)?,
-        corruptible: corruptible_nodes(test)?,
+        upgrade: upgraded(plan)?,
+        corruptible: corruptible_nodes(plan)?,
     };
     let mut cluster = builder.create_network()?;
     if let Some(spec) = Some(system.spec()).filter(|it| it.has_file()) {
@@ -100,13 +100,13 @@ fn build(test: &Test, system: &TestedSystem, run: &RunDirectory) -> Result<Clust
 }
 
 struct Builder<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     system: TestedSystem,
     run: &'a RunDirectory,
     /// How many of `all` nodes, the first ones, are subject to faults.
     count: u16,
     all: Vec<Node>,
-    upgrade: Option<Test>,
+    upgrade: Option<Plan>,
     corruptible: BTreeSet<Node>,
 }
 
@@ -118,7 +118,7 @@ impl Builder<'_> {
     /// A FUSE disk is slow, so the nodes use the host's file system unless a fault needs one.
     fn has_disk(&self, node: Node) -> bool {
         node.0 <= self.count
-            && (self.test.faults.schedule.needs(HostFeature::Disks) || self.test.counts_syncs())
+            && (self.plan.faults.schedule.needs(HostFeature::Disks) || self.plan.counts_syncs())
     }
 
     fn data(&self, node: Node) -> PathBuf {
@@ -131,24 +131,24 @@ impl Builder<'_> {
     }
 
     /// Renders the templates of a system file for this run.
-    fn plan(&self, spec: &SystemSpec, test: &Test) -> Result<ClusterPlan> {
-        self.at_site(spec, test, |site| render(spec, test, site))
+    fn plan(&self, spec: &SystemSpec, plan: &Plan) -> Result<ClusterPlan> {
+        self.at_site(spec, plan, |site| render(spec, plan, site))
     }
 
     /// The groups without clients.
     fn groups(&self, spec: &SystemSpec) -> Result<Vec<Group>> {
-        let plans = self.at_site(spec, self.test, |site| spec.group_plans(&site, true));
+        let plans = self.at_site(spec, self.plan, |site| spec.group_plans(&site, true));
         let plans = plans.map_err(|error| Failure::Usage(spec.explain(&error)))?;
-        let group = |plan| Group::new(self.test, plan, self.run.path());
+        let group = |rendered| Group::new(self.plan, rendered, self.run.path());
         plans.into_iter().skip(1).map(group).collect()
     }
 
-    fn at_site<T>(&self, spec: &SystemSpec, test: &Test, render: impl FnOnce(Site<'_>) -> T) -> T {
+    fn at_site<T>(&self, spec: &SystemSpec, plan: &Plan, render: impl FnOnce(Site<'_>) -> T) -> T {
         let prefix = spec.package_directory();
         let site = Site {
-            nodes: test.layout().voters as u16,
-            options: &Vec::from_iter(test.settings.clone()),
-            seed: test.seed,
+            nodes: plan.layout().voters as u16,
+            options: &Vec::from_iter(plan.settings.clone()),
+            seed: plan.seed,
             ip: |id| address(Node(id.0)).into(),
             data: &|id| self.data(Node(id.0)),
             logs: self.run.path(),
@@ -159,24 +159,24 @@ impl Builder<'_> {
 
     /// Returns the cluster with only its network and addresses.
     fn create_network(&self) -> Result<Cluster> {
-        let (test, count, spec) = (self.test, self.count, self.system.spec());
+        let (plan, count, spec) = (self.plan, self.count, self.system.spec());
         let driver = self.system.driver();
         let network = Network::with_exempt(count, self.all.len() as u16 - count);
         let network = network.map_err(|error| host("creating the network", &error))?;
-        let workloads = spec.workload_nodes(count, &Vec::from_iter(test.settings.clone()));
+        let workloads = spec.workload_nodes(count, &Vec::from_iter(plan.settings.clone()));
         let workloads = workloads.map_err(|error| Failure::Usage(spec.explain(&error)));
         let network = network.with_workloads(workloads?.into_iter().map(Node).collect());
-        let mut network = network.with_groups(test.fault_groups()?);
-        if network.groups().len() > 1 && test.counts_packets() {
+        let mut network = network.with_groups(plan.fault_groups()?);
+        if network.groups().len() > 1 && plan.counts_packets() {
             let counted = network.count_packets();
             counted.map_err(|error| host("counting the packets between the groups", &error))?;
         }
-        if test.delays_packets() {
+        if plan.delays_packets() {
             network
-                .set_latency(test.delay())
+                .set_latency(plan.delay())
                 .map_err(|error| host("delaying the packets between the nodes", &error))?;
         }
-        let polled = match test.is_driverless() {
+        let polled = match plan.is_driverless() {
             true => Vec::new(),
             false => Node::range(count - spec.group_nodes(true)),
         };
@@ -185,7 +185,7 @@ impl Builder<'_> {
         let mut ids = addrs.iter().map(|at| at.id);
         Ok(Cluster {
             network: network.with_clients(
-                &reach::nodes_with_clients(test, driver.connects_to_leader()),
+                &reach::nodes_with_clients(plan, driver.connects_to_leader()),
                 &polled,
             ),
             set_up: None,
@@ -194,15 +194,15 @@ impl Builder<'_> {
                 .into_iter()
                 .map(|node| self.data(node))
                 .collect(),
-            voters: ids.by_ref().take(test.layout().voters).collect(),
-            observers: ids.take(test.cluster.observers).collect(),
+            voters: ids.by_ref().take(plan.layout().voters).collect(),
+            observers: ids.take(plan.cluster.observers).collect(),
             ..Cluster::new(&MANAGED, Box::new(Managed), driver, addrs, self.run.path())
         })
     }
 
     fn prepare_suite(&self, cluster: &mut Cluster, spec: &SystemSpec) -> Result<()> {
         if spec.has_suite() {
-            cluster.tests = self.plan(spec, self.test)?.tests;
+            cluster.tests = self.plan(spec, self.plan)?.tests;
             for node in self.all.iter().map(|node| Some(node.0)).chain([None]) {
                 sdk::create(&exec::state_of(node)).map_err(unprepared)?;
             }
@@ -215,30 +215,31 @@ impl Builder<'_> {
         if spec.client.is_none() && spec.processes.is_empty() {
             return Ok(());
         }
-        let mut plan = self.plan(spec, self.test)?;
-        cluster.health_wait = container::prepare(&mut plan.nodes, self.count.into(), false)?;
-        container::connect(&plan.nodes, &cluster.network)?;
-        host_names::publish(&self.all, &plan.nodes).map_err(|error| host("mounting /etc/hosts", &error))?;
-        for (id, node) in (1..).map(NodeId).zip(&plan.nodes) {
+        let mut rendered = self.plan(spec, self.plan)?;
+        cluster.health_wait = container::prepare(&mut rendered.nodes, self.count.into(), false)?;
+        container::connect(&rendered.nodes, &cluster.network)?;
+        host_names::publish(&self.all, &rendered.nodes)
+            .map_err(|error| host("mounting /etc/hosts", &error))?;
+        for (id, node) in (1..).map(NodeId).zip(&rendered.nodes) {
             supervisor::prepare(id, node).map_err(unprepared)?;
         }
-        certificates::create(&plan.nodes).map_err(|error| host("creating certificates", &error))?;
-        if self.test.faults.schedule.spares() > 0 {
+        certificates::create(&rendered.nodes).map_err(|error| host("creating certificates", &error))?;
+        if self.plan.faults.schedule.spares() > 0 {
             for node in Node::range(self.count) {
-                membership::prepare(node, self.test.is_spare(node.index()), spec.member_exit_status())
+                membership::prepare(node, self.plan.is_spare(node.index()), spec.member_exit_status())
                     .map_err(unprepared)?;
             }
         }
         cluster.groups = self.groups(spec)?;
-        cluster.set_up = (!plan.nodes.is_empty()).then_some(plan.after_start);
+        cluster.set_up = (!rendered.nodes.is_empty()).then_some(rendered.after_start);
         let port = match cluster.set_up {
-            Some(_) => plan.driver.port(),
-            None => plan.driver.stated_port().unwrap_or(CLIENT_PORT),
+            Some(_) => rendered.driver.port(),
+            None => rendered.driver.stated_port().unwrap_or(CLIENT_PORT),
         };
         cluster.addrs.iter_mut().for_each(|at| at.client.set_port(port));
         // Clients use it until this process exits.
-        cluster.driver = plan.driver.into();
-        (cluster.plans, cluster.versions) = (plan.nodes, vec![(spec.clone(), plan.hosts)]);
+        cluster.driver = rendered.driver.into();
+        (cluster.plans, cluster.versions) = (rendered.nodes, vec![(spec.clone(), rendered.hosts)]);
         Ok(())
     }
 
@@ -248,8 +249,8 @@ impl Builder<'_> {
             return Ok(());
         };
         let ClusterPlan { mut nodes, hosts, .. } = self.plan(spec, new)?;
-        if self.test.faults.kinds.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
-            check_differs(&self.plan(old, self.test)?.nodes, &nodes)?;
+        if self.plan.faults.kinds.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
+            check_differs(&self.plan(old, self.plan)?.nodes, &nodes)?;
         }
         if !cluster.versions.is_empty() {
             cluster.versions.push((spec.clone(), hosts));
@@ -273,7 +274,7 @@ impl Builder<'_> {
         cluster.disks = Mutex::new(disks);
         cluster.exempt = NodeProcesses::new(processes.split_off(self.count.into()));
         // Without a driver, nothing shows that the node that exited was not the server, so faults do not avoid it.
-        cluster.processes = NodeProcesses::new(processes).with_completion(match self.test.is_driverless() {
+        cluster.processes = NodeProcesses::new(processes).with_completion(match self.plan.is_driverless() {
             true => |_| false,
             false => |node| supervisor::has_completed(NodeId(node.0)),
         });
@@ -295,62 +296,62 @@ impl Builder<'_> {
     }
 
     /// The command that starts a node with the system and the options of `test`.
-    fn command(&self, cluster: &Cluster, node: Node, test: &Test) -> Result<Command> {
+    fn command(&self, cluster: &Cluster, node: Node, plan: &Plan) -> Result<Command> {
         let clock = Path::new(CLOCKS).join(node.to_string());
-        let mut command = test.system()?.node_command(&NodeSpec {
+        let mut command = plan.system()?.node_command(&NodeSpec {
             binary: Path::new(THIS_PROGRAM),
             id: NodeId(node.0),
             nodes: &cluster.addrs,
             members: &cluster.voters,
             observers: &cluster.observers,
             data: &self.data(node),
-            seed: test.seed,
-            mutant: test.mutant.as_deref(),
-            options: &Vec::from_iter(test.settings.clone()),
+            seed: plan.seed,
+            mutant: plan.mutant.as_deref(),
+            options: &Vec::from_iter(plan.settings.clone()),
             log: NODE_LOG,
             clock_control: (self.system.properties().clocks == Clocks::Orders).then_some(&clock),
-            services: self.test.maelstrom().map(|_| maelstrom::SERVICES),
-            program: test.program(),
+            services: self.plan.maelstrom().map(|_| maelstrom::SERVICES),
+            program: plan.program(),
         });
         sdk::set_variables(&mut command, &exec::state_of(Some(node.0)), "process-0");
         Ok(command)
     }
 
     fn process(&self, cluster: &Cluster, node: Node, mount: Option<&Mount>) -> Result<NodeProcess> {
-        let (test, name, namespace) = (self.test, node.to_string(), cluster.network.namespace(node));
+        let (plan, name, namespace) = (self.plan, node.to_string(), cluster.network.namespace(node));
         let logs = LogFiles {
             stdout: self.run.node(&name).join("stdout.log"),
             stderr: self.run.node(&name).join("stderr.log"),
         };
-        let (is_supervised, plan) = (cluster.set_up.is_some(), cluster.plans.get(node.index()));
+        let (is_supervised, rendered) = (cluster.set_up.is_some(), cluster.plans.get(node.index()));
         let other_logs = cluster.log_paths(node)?;
         let data = self
             .corruptible
             .contains(&node)
             .then(|| DataDirectory::new(self.data(node)).without_logs(other_logs.clone()));
-        let mut process = NodeProcess::new(node, self.command(cluster, node, test)?, logs, namespace)
+        let mut process = NodeProcess::new(node, self.command(cluster, node, plan)?, logs, namespace)
             .map_err(unprepared)?
             .with_disk(mount.map(|mount| mount.disk().clone()))
             .with_data(data)
             .with_other_logs(other_logs)
             .supervising(is_supervised)
             .with_exits(
-                test.expected_exits()?,
+                plan.expected_exits()?,
                 is_supervised.then(|| crate::cluster::restarts::exits_file(&exec::state_of(Some(node.0)))),
             )
-            .forwarding_termination(plan.is_some_and(|plan| plan.container.is_some()))
+            .forwarding_termination(rendered.is_some_and(|rendered| rendered.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
             .watching_descendants(
-                self.system.spec().has_file() && !is_supervised && test.maelstrom().is_none(),
+                self.system.spec().has_file() && !is_supervised && plan.maelstrom().is_none(),
             );
         let is_skewed = node.0 <= self.count
-            && test
+            && plan
                 .faults
                 .schedule
                 .kinds()
                 .into_iter()
                 .any(FaultKind::strikes_clocks);
-        if let Some(clock) = clocks::prepare(test, Path::new(CLOCKS).join(name), namespace, is_skewed)? {
+        if let Some(clock) = clocks::prepare(plan, Path::new(CLOCKS).join(name), namespace, is_skewed)? {
             process = process.with_clock(clock);
         }
         let Some(new) = &self.upgrade else {
@@ -363,13 +364,13 @@ impl Builder<'_> {
 }
 
 /// Renders the templates of a system file at a site, for the number of nodes of the test.
-pub(in crate::cluster) fn render(file: &SystemSpec, test: &Test, site: Site<'_>) -> Result<ClusterPlan> {
+pub(in crate::cluster) fn render(file: &SystemSpec, plan: &Plan, site: Site<'_>) -> Result<ClusterPlan> {
     let count = |nodes: usize| u16::try_from(nodes).unwrap_or(u16::MAX);
-    let observers = count(test.requested_observers());
-    let nodes = count(test.layout().voters).saturating_add(observers);
-    let spares = count(test.faults.schedule.spares());
+    let observers = count(plan.requested_observers());
+    let nodes = count(plan.layout().voters).saturating_add(observers);
+    let spares = count(plan.faults.schedule.spares());
     file.plan(
-        test.system()?.plain_driver(),
+        plan.system()?.plain_driver(),
         &Site { nodes, ..site },
         observers,
         spares,

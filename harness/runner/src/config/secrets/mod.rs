@@ -24,7 +24,7 @@ pub(super) use patterns::is_env_file;
 use patterns::{definitions, is_program, secret_of_file};
 use references::{Values, reference, substituted};
 
-use super::test_file::Test;
+use super::plan::Plan;
 use crate::failure::Result;
 
 /// Where a value is replaced.
@@ -65,11 +65,11 @@ pub struct Secrets(Vec<Secret>);
 
 impl Secrets {
     /// Finds the secrets of a test, and masks them in all further output of this process.
-    pub(super) fn of(test: &Test) -> Self {
-        let mut options = Vec::from_iter(test.settings.clone());
-        let upgrade = test.upgrade_to.as_ref().and_then(|target| target.split_once('='));
+    pub(super) fn of(plan: &Plan) -> Self {
+        let mut options = Vec::from_iter(plan.settings.clone());
+        let upgrade = plan.upgrade_to.as_ref().and_then(|target| target.split_once('='));
         options.extend(upgrade.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let mut secrets = match test.spec() {
+        let mut secrets = match plan.spec() {
             spec if spec.path().is_some() => Self::of_system(spec, &options),
             spec if spec.has_file() => Self::of_host(),
             _ => Self::default(),
@@ -186,7 +186,7 @@ impl Secrets {
     }
 }
 
-impl Test {
+impl Plan {
     /// Its secrets. A stored test has references instead.
     #[must_use]
     pub fn secrets(&self) -> &Secrets {
@@ -201,27 +201,27 @@ impl Test {
     /// The test as it is stored.
     #[must_use]
     pub fn masked(&self) -> Self {
-        let (mut test, secrets) = (self.clone(), self.secrets());
+        let (mut plan, secrets) = (self.clone(), self.secrets());
         if let Some(spec) = Some(self.spec()).filter(|spec| spec.path().is_some()) {
             let mut masked = map_strings(spec, &mut |key, text| secrets.masked(key, text, false));
             if masked != *spec || is_compose_file(&spec.file) {
                 masked.secrets_from.get_or_insert_with(|| spec.file.clone());
             }
-            test.draft().spec = masked;
+            plan.draft().spec = masked;
         }
-        for value in test.draft().settings.values_mut() {
+        for value in plan.draft().settings.values_mut() {
             *value = secrets.masked_option(value);
         }
-        test.draft().upgrade_to = self.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it));
+        plan.draft().upgrade_to = self.upgrade_to.as_deref().map(|it| secrets.masked_upgrade(it));
         // The options of a plan from an earlier release may have the values of secrets.
-        let options = &mut test.draft().options;
+        let options = &mut plan.draft().options;
         for setting in options.option.iter_mut().chain(&mut options.upgrade_to) {
             *setting = secrets.masked_upgrade(setting);
         }
-        if test.options != self.options {
-            test.draft().command = test.options.command();
+        if plan.options != self.options {
+            plan.draft().command = plan.options.command();
         }
-        test
+        plan
     }
 
     /// The values for the references of a stored test, and for those in `files`.

@@ -112,21 +112,21 @@ impl Pacer {
 
     /// The wait `FirstFailover`. After a failover from an exit, the first partition or pause of the leader is held too.
     pub(super) fn awaits_first_failover(&mut self, held: Held<'_>, cluster: &impl Observer) -> bool {
-        let (test, age) = (self.test.clone(), age(held, cluster));
-        let limit = Duration::from_millis(test.faults.schedule.failover_wait_ms.unwrap_or(0));
+        let (plan, age) = (self.plan.clone(), age(held, cluster));
+        let limit = Duration::from_millis(plan.faults.schedule.failover_wait_ms.unwrap_or(0));
         if cluster.awaits_first_in_group(held, limit) {
             return true;
         }
         let is_over = self.failover.has_failed_over || self.failover.timeouts >= ATTEMPTS;
-        if is_over || !test.removes_client_leader(held.event) || test.is_application() {
+        if is_over || !plan.removes_client_leader(held.event) || plan.is_application() {
             return false;
         }
-        let mut removals = test
+        let mut removals = plan
             .faults
             .schedule
             .events
             .iter()
-            .filter(|it| test.removes_client_leader(it));
+            .filter(|it| plan.removes_client_leader(it));
         self.once(held, |this| match cluster.succession(held) {
             Succession::Missed => false,
             Succession::Complete(at_ns) => {
@@ -152,7 +152,7 @@ impl Pacer {
         self.failover.takeover = Some(took);
         if self.scale.adapts() && self.scale.is_exceeded_by(took) {
             let measured = Span::millis(Span(took).as_millis().next_multiple_of(100));
-            let planned = TimeScale::of(&self.test).map_or(1.0, |scale| scale.stretch());
+            let planned = TimeScale::of(&self.plan).map_or(1.0, |scale| scale.stretch());
             self.scale.failover_time = Some(measured.0);
             self.events
                 .push(Event::Adapted(Adaptation::SlowFailover(measured)));
@@ -174,7 +174,7 @@ impl Pacer {
 
     /// A time limit leaves half of the load to the other faults.
     fn limited(&self, wait: Duration) -> Duration {
-        let limit = self.test.options.time_limit.filter(|_| !self.scale.is_base);
+        let limit = self.plan.options.time_limit.filter(|_| !self.scale.is_base);
         limit.map_or(wait, |limit| wait.min(half_of(limit)))
     }
 
@@ -188,7 +188,7 @@ impl Pacer {
             )));
             if state.timeouts == 0 && state.takeover.is_none() && self.scale.adapts() {
                 state.settle = self
-                    .test
+                    .plan
                     .options
                     .time_limit
                     .map_or(SETTLE, |limit| SETTLE.min(limit.0 / 5));

@@ -20,7 +20,7 @@ use self::packet::PacketWait;
 use self::recovery::RecoveryWaits;
 use crate::config::UNSTRETCHED_MIN_MS;
 use crate::config::derived::Adaptation;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::TimeScale;
 use crate::recording::Event;
 use crate::units::Span;
@@ -34,7 +34,7 @@ const RESERVE: Duration = Duration::from_secs(6);
 
 /// Decides how long each step of the schedule is postponed.
 pub(super) struct Pacer {
-    test: Test,
+    plan: Plan,
     scale: TimeScale,
     /// When the load began.
     origin_ns: u64,
@@ -57,12 +57,12 @@ pub(super) struct Pacer {
 
 impl Pacer {
     /// The pacer of a load that began at `origin_ns`, on a cluster that took `start_up` to start.
-    pub(super) fn new(test: Test, scale: TimeScale, origin_ns: u64, start_up: Duration) -> Self {
+    pub(super) fn new(plan: Plan, scale: TimeScale, origin_ns: u64, start_up: Duration) -> Self {
         Self {
-            packet: PacketWait::new(&test, &scale),
+            packet: PacketWait::new(&plan, &scale),
             failover: FailoverWaits::new(&scale),
             recovery: RecoveryWaits::default(),
-            test,
+            plan,
             scale,
             origin_ns,
             start_up,
@@ -77,7 +77,7 @@ impl Pacer {
     /// Decides about a step that is due. Returns the decision, and the wait that caused it unless the step is released.
     pub(super) fn decide(&mut self, step: Step<'_>, cluster: &impl Observer) -> (Hold, Option<Wait>) {
         let planned = self
-            .test
+            .plan
             .faults
             .schedule
             .events
@@ -95,7 +95,7 @@ impl Pacer {
         });
         let decision = unmet.unwrap_or((Hold::Release, None));
         // A schedule with fixed times is repeated with its waits, and any other with their durations.
-        if !step.waited.is_zero() && (self.test.faults.is_paced || self.stretch.is_some()) {
+        if !step.waited.is_zero() && (self.plan.faults.is_paced || self.stretch.is_some()) {
             let total_ms = Span(self.delayed + step.waited).as_millis();
             self.pending = Some(Adaptation::Delayed {
                 from_ms: time_ms,
@@ -120,7 +120,7 @@ impl Pacer {
     ) -> Hold {
         let left = self.time_left(cluster.now_ns());
         let reserve = self
-            .test
+            .plan
             .options
             .time_limit
             .map_or(RESERVE, |limit| RESERVE.min(limit.0 / 5));
@@ -169,7 +169,7 @@ impl Pacer {
     /// The rest of the time limit, if waits do not extend it.
     fn time_left(&self, now_ns: u64) -> Duration {
         let limit = self
-            .test
+            .plan
             .options
             .time_limit
             .map(|it| it.0)
@@ -182,9 +182,9 @@ impl Pacer {
         // In this time, each type gets a turn.
         let round = Duration::from_millis(UNSTRETCHED_MIN_MS);
         let factor = factor.min(self.time_left(now_ns).div_duration_f64(round));
-        let end = self.elapsed(now_ns) + self.test.load.time_limit.0.max(round.mul_f64(factor));
+        let end = self.elapsed(now_ns) + self.plan.load.time_limit.0.max(round.mul_f64(factor));
         let is_stretched = self
-            .test
+            .plan
             .faults
             .schedule
             .events
@@ -201,7 +201,7 @@ impl Pacer {
     /// How long the step at this time of the plan waits for the stretch. The faults of an existing cluster expire after the limit.
     fn stretched(&self, time_ms: u64) -> Duration {
         let interval = Duration::from_millis(time_ms.saturating_sub(self.previous_ms));
-        let limit = Duration::from_millis(self.test.faults.schedule.failover_wait_ms.unwrap_or(0));
+        let limit = Duration::from_millis(self.plan.faults.schedule.failover_wait_ms.unwrap_or(0));
         self.stretch.map_or(Duration::ZERO, |(factor, _)| {
             interval.mul_f64(factor - 1.0).min(limit)
         })

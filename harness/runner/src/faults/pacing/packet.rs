@@ -6,7 +6,7 @@ use std::time::Duration;
 use splitbrain_nemesis::conductor::{Held, Step};
 use splitbrain_nemesis::schedule::FaultKind;
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::config::time_scale::TimeScale;
 
 /// How long a fault waits for a packet, unless the failover time is longer.
@@ -26,11 +26,11 @@ pub(super) struct PacketWait {
 }
 
 impl PacketWait {
-    pub(super) fn new(test: &Test, scale: &TimeScale) -> Self {
+    pub(super) fn new(plan: &Plan, scale: &TimeScale) -> Self {
         let limit = WAIT.max(scale.failover_time.unwrap_or_default());
-        let limit = match test.load.has_derived_time_limit {
+        let limit = match plan.load.has_derived_time_limit {
             true => limit,
-            false => limit.min(test.load.time_limit.0),
+            false => limit.min(plan.load.time_limit.0),
         };
         Self {
             limit,
@@ -76,13 +76,13 @@ mod tests {
 
     use super::*;
     use crate::config::configure;
-    use crate::config::options::TestOptions;
+    use crate::config::options::Options;
 
     /// For how many seconds each fault is held, if its first packet comes after these.
     fn waits(packets_s: &[u64]) -> Vec<u64> {
         let line = "splitbrain run --system etcd --nemesis loss";
-        let test = configure(TestOptions::from_command(line).unwrap(), &Registry::default()).unwrap();
-        let mut wait = PacketWait::new(&test, &TimeScale::of(&test).unwrap());
+        let plan = configure(Options::from_command(line).unwrap(), &Registry::default()).unwrap();
+        let mut wait = PacketWait::new(&plan, &TimeScale::of(&plan).unwrap());
         let hold = |(id, packet_s): (u32, &u64)| {
             let fault = ScheduledFault {
                 id,

@@ -35,13 +35,13 @@ impl RecoveryWaits {
 
 impl Pacer {
     fn recovery_time(&self) -> Duration {
-        let system = self.test.system().expect("the run has started its system");
+        let system = self.plan.system().expect("the run has started its system");
         recovery_time(system, &self.scale, self.start_up)
     }
 
     /// How long the replicas may take to converge. Only eventual consistency allows the whole recovery time.
     fn convergence_wait(&self) -> Duration {
-        match self.test.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
+        match self.plan.read_modes.iter().any(|mode| mode.claim == EVENTUAL) {
             true => self.recovery_time(),
             false => self.scale.recovery_timeout(self.start_up),
         }
@@ -74,7 +74,7 @@ impl Pacer {
         let (waited, (lagging_reads, changed)) = (step.waited, self.recovery.lag);
         let is_pending = match serving(waited, cluster) {
             Serving::All => false,
-            Serving::Untested => waited < self.test.load.op_timeout.0 + AFTER_RECOVERY,
+            Serving::Untested => waited < self.plan.load.op_timeout.0 + AFTER_RECOVERY,
             Serving::Refused => true,
         };
         let is_healed = step.is_healed && cluster.are_groups_settled();
@@ -103,7 +103,7 @@ impl Pacer {
             return Hold::Release;
         }
         let is_served = || match serving(step.waited, cluster) {
-            Serving::Untested => step.waited >= self.test.load.op_timeout.0 + REPEAT_TIME,
+            Serving::Untested => step.waited >= self.plan.load.op_timeout.0 + REPEAT_TIME,
             serving => serving == Serving::All,
         };
         self.recovery.is_rebuilding = !(step.is_healed && cluster.has_all_roles() && is_served());

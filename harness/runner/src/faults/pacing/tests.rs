@@ -13,7 +13,7 @@ use crate::faults::failovers::Succession;
 const MS: u64 = 1_000_000;
 
 /// The plan of etcd with these faults, the plan as it was executed, and the notes.
-fn conduct(faults: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) -> (Test, Test, Vec<String>) {
+fn conduct(faults: &str, failover_ms: Option<u64>, recovery_ms: Option<u64>) -> (Plan, Plan, Vec<String>) {
     let Executed {
         planned,
         adapted,
@@ -32,9 +32,9 @@ fn is_one_way_leader(fault: &ScheduledFault) -> bool {
 }
 
 /// The fault-free intervals between the faults, in milliseconds.
-fn gaps_ms(test: &Test) -> Vec<u64> {
-    let (mut healed_ms, mut gaps) = (test.faults.schedule.events[0].stop_ms, Vec::new());
-    for fault in &test.faults.schedule.events {
+fn gaps_ms(plan: &Plan) -> Vec<u64> {
+    let (mut healed_ms, mut gaps) = (plan.faults.schedule.events[0].stop_ms, Vec::new());
+    for fault in &plan.faults.schedule.events {
         gaps.extend(fault.start_ms.checked_sub(healed_ms).filter(|gap| *gap > 0));
         healed_ms = healed_ms.max(fault.stop_ms);
     }

@@ -5,7 +5,7 @@ use splitbrain_reports::event_log::Entry;
 use splitbrain_reports::results::Counterexample;
 
 use super::onset::{self, Observation, Onset, Transitions};
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::logs::merge::of_op;
 use crate::logs::{operations, source};
 use crate::store::RunDirectory;
@@ -13,15 +13,15 @@ use crate::store::RunDirectory;
 /// The events in time order, and where their data went wrong if the history shows that.
 pub(super) fn operations(
     run: &RunDirectory,
-    test: &Test,
+    plan: &Plan,
     found: &Counterexample,
 ) -> (Vec<Entry>, Option<Onset>) {
-    let (mut entries, onset) = match test.ops() {
+    let (mut entries, onset) = match plan.ops() {
         Some(ops) => (
             with_nodes(run, found),
             ops.model.built_in().and_then(|it| onset::find(run, it, found)),
         ),
-        None => missed_write(run, &test.all_nodes(), found).unwrap_or_else(|| (with_nodes(run, found), None)),
+        None => missed_write(run, &plan.all_nodes(), found).unwrap_or_else(|| (with_nodes(run, found), None)),
     };
     let (onset, of_onset) = onset.unzip();
     entries.extend(of_onset.into_iter().flatten());

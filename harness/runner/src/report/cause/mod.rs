@@ -16,7 +16,7 @@ use splitbrain_reports::event_log::{Cause, Entry, Excerpt};
 use splitbrain_reports::results::{CounterexampleOp, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 
 use crate::check::elections;
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::logs::excerpt::{self, Focus};
 use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
@@ -127,13 +127,13 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
 /// Explains a run, and selects the log for its report. `stale` are the stale reads of `history`.
 pub(super) fn explain(
     run: &RunDirectory,
-    test: &Test,
+    plan: &Plan,
     results: &RunResults,
     nemesis: &[NemesisEvent],
     (history, stale): (&History, &[ReadStaleness]),
 ) -> (Cause, Excerpt) {
     let mut cause = Cause::default();
-    let irregular = elections::irregularities(test, nemesis);
+    let irregular = elections::irregularities(plan, nemesis);
     cause.warnings = irregular.iter().map(|it| it.sentence.clone()).collect();
     let election = irregular.iter().find(|it| it.is_violation);
     let election =
@@ -141,7 +141,7 @@ pub(super) fn explain(
     let anomaly = first_anomaly(results, nemesis).or(election);
     cause.anomaly_ns = anomaly.as_ref().map(|entry| entry.time);
     let (events, onset) = match &results.counterexample {
-        Some(found) => affected::operations(run, test, found),
+        Some(found) => affected::operations(run, plan, found),
         None => (
             last_served(results, cause.anomaly_ns)
                 .into_iter()

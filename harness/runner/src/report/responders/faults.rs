@@ -8,22 +8,22 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::FaultRecord;
 
-use crate::config::test_file::Test;
+use crate::config::plan::Plan;
 use crate::report::quorums::{Cuts, Side};
 
 /// The faults of a run.
 pub(super) struct Strikes<'a> {
-    test: &'a Test,
+    plan: &'a Plan,
     faults: Vec<(FaultKind, &'a FaultRecord)>,
 }
 
 impl<'a> Strikes<'a> {
-    pub(super) fn new(test: &'a Test, faults: &'a [FaultRecord]) -> Self {
+    pub(super) fn new(plan: &'a Plan, faults: &'a [FaultRecord]) -> Self {
         let known = faults
             .iter()
             .filter_map(|fault| Some((fault.kind.parse().ok()?, fault)));
         Self {
-            test,
+            plan,
             faults: known.collect(),
         }
     }
@@ -84,8 +84,8 @@ impl<'a> Strikes<'a> {
         let faults: Vec<FaultRecord> = (self.faults.iter().filter(counts))
             .map(|(_, fault)| (*fault).clone())
             .collect();
-        let (nodes, voters) = (self.test.all_nodes().len(), self.test.layout().voters);
-        let cuts = Cuts::of_faults(nodes, voters, &self.test.faults.schedule, &faults);
+        let (nodes, voters) = (self.plan.all_nodes().len(), self.plan.layout().voters);
+        let cuts = Cuts::of_faults(nodes, voters, &self.plan.faults.schedule, &faults);
         let (Some(cut), Ok(node)) = (cuts.partitions.first(), node.parse::<Node>()) else {
             return false;
         };

@@ -19,8 +19,8 @@ use splitbrain_checker::history::{Action, History, Op, Outcome, Value};
 use splitbrain_reports::results::{Answered, Counterexample, FaultInForce, FaultRecord, NemesisEvent};
 
 use super::redraw::read_results;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::history::read_nemesis;
 use crate::store::RunDirectory;
 use faults::Strikes;
@@ -38,7 +38,7 @@ pub struct Scene<'a> {
 impl<'a> Scene<'a> {
     /// Of a whole `history`, with the `faults` that the run injected, and its own log of them.
     pub fn new(
-        test: &'a Test,
+        plan: &'a Plan,
         era: &'a str,
         history: &'a History,
         faults: &'a [FaultRecord],
@@ -47,7 +47,7 @@ impl<'a> Scene<'a> {
         Self {
             history,
             roles: Roles::new(nemesis),
-            strikes: Strikes::new(test, faults),
+            strikes: Strikes::new(plan, faults),
             era,
         }
     }
@@ -185,11 +185,11 @@ pub fn in_folder(
     else {
         return Vec::new();
     };
-    let stored = crate::read_plan(&folder, registry).and_then(|test| Ok((test, read_results(&folder)?)));
-    let (Ok((test, results)), Ok(nemesis)) = (stored, read_nemesis(&folder.nemesis())) else {
+    let stored = crate::read_plan(&folder, registry).and_then(|plan| Ok((plan, read_results(&folder)?)));
+    let (Ok((plan, results)), Ok(nemesis)) = (stored, read_nemesis(&folder.nemesis())) else {
         return Vec::new();
     };
-    Scene::new(&test, &results.era, history, &results.faults, &nemesis).describe(found)
+    Scene::new(&plan, &results.era, history, &results.faults, &nemesis).describe(found)
 }
 
 /// A node when it answered.

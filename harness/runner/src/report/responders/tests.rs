@@ -7,7 +7,7 @@ use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::*;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
 use crate::config::registry::Registry;
 use splitbrain_nemesis::schedule::FaultKind;
 use std::collections::BTreeSet;
@@ -78,8 +78,8 @@ fn seen(node: &str, role: &str, term: u64, when_ms: Range<u64>) -> [NemesisEvent
 
 /// What is told of a history of three nodes whose last op is the culprit.
 fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent; 2]]) -> Vec<Answered> {
-    let options = TestOptions::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
-    let mut test = crate::config::configure(options, &Registry::default()).unwrap();
+    let options = Options::from_command("splitbrain run --nodes 3 --nemesis partition").unwrap();
+    let mut plan = crate::config::configure(options, &Registry::default()).unwrap();
     let numbered = || (0..).zip(faults);
     let scheduled = numbered().map(|(id, (variant, _))| ScheduledFault {
         id,
@@ -96,7 +96,7 @@ fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent
         heal_after: BTreeSet::new(),
         is_optional: false,
     });
-    test.edit().faults.schedule = Schedule {
+    plan.edit().faults.schedule = Schedule {
         events: scheduled.collect(),
         ..Schedule::default()
     };
@@ -133,7 +133,7 @@ fn told(ops: Vec<Op>, faults: &[(FaultSpec, Range<u64>)], roles: &[[NemesisEvent
         ..History::default()
     };
     let nemesis = roles.concat();
-    Scene::new(&test, "term", &history, &faults, &nemesis).describe(&found)
+    Scene::new(&plan, "term", &history, &faults, &nemesis).describe(&found)
 }
 
 fn texts(answered: &[Answered]) -> Vec<&str> {

@@ -12,7 +12,7 @@ use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
+use crate::options::Options;
 use splitbrain_runner::config::registry::Registry;
 
 /// A version command that prints the time changes its output within this period.
@@ -259,7 +259,7 @@ fn current(unit: &Unit, label: Option<&str>, registry: &Registry) -> Build {
     } else {
         &unit.arguments
     };
-    let mut build = TestOptions::from_arguments(arguments)
+    let mut build = Options::from_arguments(arguments)
         .and_then(|options| identify(options, registry))
         .unwrap_or_default();
     build.label = label.map(str::to_owned);

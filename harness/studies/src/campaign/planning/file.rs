@@ -26,7 +26,7 @@ use crate::campaign::storage::database::relative;
 use crate::catalog;
 use crate::config;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::units::{Span, Timing};
 use splitbrain_runner::config::registry::Registry;
 
@@ -123,7 +123,7 @@ pub struct Matrix {
     /// How long load runs in each run.
     pub time_limit: Option<Span>,
     /// Further options of `run`.
-    pub run: TestOptions,
+    pub run: Options,
 }
 
 /// Options of `run` that a campaign sets elsewhere, or that would make a plan depend on more than itself.

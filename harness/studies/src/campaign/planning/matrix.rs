@@ -8,10 +8,10 @@ use crate::campaign::planning::plan::{UNITS_MAX, Unit};
 use crate::campaign::planning::planned_file::PlannedFile;
 use crate::catalog;
 use crate::config;
+use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::rerun;
-use crate::test_file::Test;
 use splitbrain_runner::config::registry::Registry;
 
 /// The nemesis name that disables fault injection.
@@ -32,7 +32,7 @@ pub(crate) fn units(
     let mut units = Vec::new();
     for options in cells(matrix, registry)? {
         // The seed affects when faults are injected, not whether the options are compatible.
-        let seeded = TestOptions {
+        let seeded = Options {
             // Another known bug could end each run early.
             stop_on_violation: options.stop_on_violation.or(Some(false)),
             seed: seeds.first().copied(),
@@ -46,7 +46,7 @@ pub(crate) fn units(
         } else {
             test.read_mode_names()
         };
-        let pinned = TestOptions {
+        let pinned = Options {
             read_mode,
             ..test.options.clone()
         };
@@ -97,7 +97,7 @@ fn seeds(matrix: &Matrix, first_seed: Option<u64>) -> Result<Vec<u64>> {
 }
 
 /// The options of each cell.
-fn cells(matrix: &Matrix, registry: &Registry) -> Result<Vec<TestOptions>> {
+fn cells(matrix: &Matrix, registry: &Registry) -> Result<Vec<Options>> {
     let mut cells = Vec::new();
     for subject in &matrix.systems {
         let subject_options = subject_options(matrix, subject, registry)?;
@@ -105,7 +105,7 @@ fn cells(matrix: &Matrix, registry: &Registry) -> Result<Vec<TestOptions>> {
             for workload in choices(&matrix.workloads) {
                 for nodes in choices(&matrix.nodes) {
                     for observers in choices(&matrix.observers) {
-                        cells.push(TestOptions {
+                        cells.push(Options {
                             workload: workload.clone().or_else(|| options.workload.clone()),
                             nodes: nodes.or(options.nodes),
                             observers: observers.or(options.observers),
@@ -120,14 +120,14 @@ fn cells(matrix: &Matrix, registry: &Registry) -> Result<Vec<TestOptions>> {
 }
 
 /// The options for a system or mutant, for each combination of faults and timing.
-fn subject_options(matrix: &Matrix, subject: &str, registry: &Registry) -> Result<Vec<TestOptions>> {
+fn subject_options(matrix: &Matrix, subject: &str, registry: &Registry) -> Result<Vec<Options>> {
     let (system, info) = registry.subject(subject)?;
-    let base = TestOptions {
+    let base = Options {
         system: Some(catalog::reference(&system)),
         mutant: info.map(|_| subject.to_owned()),
         read_mode: matrix.read_modes.clone(),
         time_limit: matrix.time_limit,
-        ..TestOptions::default()
+        ..Options::default()
     };
     let (nemeses, lower) = match (&matrix.nemeses, info) {
         (Some(nemeses), _) => (nemeses.clone(), matrix.run.clone()),
@@ -145,7 +145,7 @@ fn subject_options(matrix: &Matrix, subject: &str, registry: &Registry) -> Resul
         for timing in choices(&matrix.timing) {
             // Timing does not affect a run without faults.
             let has_faults = !nemesis.is_empty() && nemesis != [NO_NEMESIS];
-            all.push(TestOptions {
+            all.push(Options {
                 nemesis: nemesis.clone(),
                 timing: timing.filter(|_| has_faults),
                 ..base.clone()
@@ -169,27 +169,27 @@ fn faults_of(info: &MutantInfo) -> Vec<String> {
 }
 
 /// The `run` options that a mutant's recipe adds. Environment variables are ignored.
-fn recipe(info: &MutantInfo) -> Result<TestOptions> {
-    let command = TestOptions::augment_args(Command::new("recipe").no_binary_name(true));
+fn recipe(info: &MutantInfo) -> Result<Options> {
+    let command = Options::augment_args(Command::new("recipe").no_binary_name(true));
     let command = command.mut_args(|argument| argument.env(None::<&'static str>));
     let invalid = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
     let matches = command.try_get_matches_from(info.args).map_err(invalid)?;
-    TestOptions::from_arg_matches(&matches).map_err(invalid)
+    Options::from_arg_matches(&matches).map_err(invalid)
 }
 
 /// The unit that runs a test with another seed.
-fn unit(test: &Test, options: &TestOptions, described_by: Option<&PlannedFile>, seed: u64) -> Unit {
+fn unit(test: &Plan, options: &Options, described_by: Option<&PlannedFile>, seed: u64) -> Unit {
     // The ID includes the time limit even if the run derives it, because stored IDs do. The default
     // schedule is the exception: its limit depends on the seed, and a cell must not.
     let time_limit = test
         .options
         .time_limit
         .or((!test.faults.is_paced).then_some(test.load.time_limit));
-    let with_limit = TestOptions {
+    let with_limit = Options {
         time_limit,
         ..options.clone()
     };
-    let shared = |options: &TestOptions| {
+    let shared = |options: &Options| {
         let mut arguments = options.arguments();
         arguments.retain(|(flag, _)| !["seed", "store", "name"].contains(flag));
         arguments
@@ -292,8 +292,7 @@ mod tests {
             "systems = [\"raft/answer-before-commit\"]\nseeds = [18446744073709551]\ntime-limit = \"5s\"";
         let unit = matrix(text).unwrap().remove(0).1;
         let line = format!("splitbrain run {}", unit.arguments.join(" "));
-        let test =
-            config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let test = config::configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         assert_eq!(
             (test.seed, test.mutant.as_deref()),
             (unit.seed, Some("answer-before-commit"))
@@ -345,7 +344,7 @@ mod tests {
 
         let line = format!("splitbrain run {}", planned.arguments.join(" "));
         let mut test =
-            config::configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+            config::configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let relocated = PlannedFile {
             path: "/elsewhere/system.toml".into(),
             ..known.clone()

@@ -14,12 +14,12 @@ use crate::assess::names::FAULTS_REACHED_SYSTEM;
 use crate::bugs::FailureRate;
 use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::{Unit, sha256};
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::executor::run_command;
 use crate::failure::{Failure, Result};
 use crate::shrink::Setup;
 use crate::store::RunDirectory;
-use crate::test_file::Test;
 use crate::units::Span;
 use crate::{rerun, schedule_file};
 use splitbrain_runner::config::registry::Registry;
@@ -102,7 +102,7 @@ impl Reproducer {
         Ok(Self::of_test(&test, target))
     }
 
-    pub(crate) fn of_test(test: &Test, target: &Target) -> Self {
+    pub(crate) fn of_test(test: &Plan, target: &Target) -> Self {
         Self::of_setup(
             test.options.clone(),
             &Setup::new(test, test.faults.schedule.clone()),
@@ -115,7 +115,7 @@ impl Reproducer {
         Self::of_setup(setup.options(Some(PathBuf::new())), setup, target)
     }
 
-    fn of_setup(mut options: TestOptions, setup: &Setup, target: &Target) -> Self {
+    fn of_setup(mut options: Options, setup: &Setup, target: &Target) -> Self {
         let has_schedule = options.schedule.take().is_some();
         (options.store, options.name) = (None, None);
         // Another known bug could end each replay early. A repeated schedule would take too long without that.

@@ -25,9 +25,9 @@ use crate::check::anomaly_names::naming;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::compare::{example, joint};
+use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::report::responders;
-use crate::test_file::Test;
 use crate::time_scale::{Failover, TimeScale};
 use splitbrain_runner::config::registry::Registry;
 
@@ -65,7 +65,7 @@ impl Observation {
 pub(super) struct Finished<'a> {
     pub(super) scenario: Scenario,
     pub(super) label: &'a str,
-    pub(super) test: &'a Test,
+    pub(super) test: &'a Plan,
     pub(super) results: &'a RunResults,
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
@@ -97,7 +97,7 @@ impl Finished<'_> {
             self.test.has_exact_versions(),
         );
         let modes = self.test.read_modes.iter().enumerate();
-        let observe = |(index, mode): (usize, &crate::test_file::JudgedMode)| {
+        let observe = |(index, mode): (usize, &crate::config::plan::JudgedMode)| {
             let info = group.iter().find(|info| info.name == mode.name)?;
             let is_assumption_broken = subject.breaks_assumption(self.scenario, info);
             let mut observation = self.observe(&ordered, index, info, is_assumption_broken, registry);

@@ -13,7 +13,7 @@ use crate::compare::contestants::Entrant;
 use crate::compare::plan::PlannedRun;
 use crate::config::{self, CostScope};
 use crate::failure::Result;
-use crate::options::TestOptions;
+use crate::options::Options;
 use crate::schedule_file;
 use crate::store::RunDirectory;
 use crate::time_scale::{Failover, TimeScale};
@@ -193,7 +193,7 @@ impl Subject<'_> {
             true => CostScope::All,
             false => CostScope::Network,
         };
-        let options = TestOptions {
+        let options = Options {
             system: Some(catalog::reference(&system)),
             mutant: (self.entrant.mutant).map(|mutant| format!("{}/{}", system.name(), mutant.name)),
             option: test
@@ -234,7 +234,7 @@ impl Subject<'_> {
             writes_avoid_faults: Some(true),
             // Acceleration would shrink the delay to the noise of the host.
             speed: (!is_cost).then_some(test.speed),
-            ..TestOptions::default()
+            ..Options::default()
         };
 
         Ok(PlannedRun {

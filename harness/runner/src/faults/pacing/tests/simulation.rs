@@ -18,9 +18,9 @@ use splitbrain_nemesis::schedule::{NoMoments, Selector};
 
 use super::{MS, is_one_way_leader};
 use crate::config::configure;
-use crate::config::options::TestOptions;
+use crate::config::options::Options;
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::test_file::Test;
 use crate::config::time_scale::TimeScale;
 use crate::faults::failovers::Succession;
 use crate::faults::pacing::{Observer, Pacer, Serving};
@@ -127,8 +127,8 @@ impl Actions for Faults {
 }
 
 pub(super) struct Executed {
-    pub(super) planned: Test,
-    pub(super) adapted: Test,
+    pub(super) planned: Plan,
+    pub(super) adapted: Plan,
     pub(super) notes: Vec<String>,
     /// When each fault was injected and healed.
     pub(super) active_ms: Vec<(u64, u64)>,
@@ -156,7 +156,7 @@ pub(super) fn execute_with_one_lagging_read(options: &str) -> Executed {
 impl Cluster {
     fn execute(&self, options: &str) -> Executed {
         let line = format!("splitbrain run --system etcd --nodes 3 --seed 1 {options}");
-        let planned = configure(TestOptions::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let planned = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
         let faults = Faults::default();
         let arena = Arena {
             network: &Network::external(3),

@@ -20,7 +20,7 @@ use super::claims::PER_CONNECTION;
 use super::control::Control;
 use super::defaults::OK_OPS_MIN;
 use super::fault_weights::FaultWeights;
-use super::options::TestOptions;
+use super::options::Options;
 use super::registry::Registry;
 use super::rerun;
 use super::secrets::Secrets;
@@ -37,9 +37,9 @@ use splitbrain_systems::TestedSystem;
 
 /// The plan of one run. It is cheap to clone, and only this module's parent can change one.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Test(Arc<Parts>);
+pub struct Plan(Arc<Parts>);
 
-impl Deref for Test {
+impl Deref for Plan {
     type Target = Parts;
 
     fn deref(&self) -> &Parts {
@@ -47,7 +47,7 @@ impl Deref for Test {
     }
 }
 
-/// The content of a [`Test`], and of `test.json`.
+/// The content of a [`Plan`], and of `test.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Parts {
     /// The version of the harness.
@@ -60,7 +60,7 @@ pub struct Parts {
     pub command: String,
     /// The options of that command. They have references in the place of secrets.
     #[serde(rename = "arguments", with = "super::stored_plan::arguments")]
-    pub options: TestOptions,
+    pub options: Options,
     /// The seed of everything random.
     pub seed: u64,
     /// The name of the system.
@@ -150,7 +150,7 @@ pub struct LoadPlan {
     pub(crate) key_prefix: String,
     /// Its mix.
     pub mix: Mix,
-    /// Whether no option specified its keys. See [`Test::has_default_load`].
+    /// Whether no option specified its keys. See [`Plan::has_default_load`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) has_default_keys: bool,
     /// How many client threads there are. A retired process `p` goes on as `p + concurrency`.
@@ -194,7 +194,7 @@ pub struct FaultPlan<K = FaultKind, F: Ord = FaultSpec> {
     /// The faults that `--nemesis all` omitted on this host, in sentences.
     #[serde(rename = "unavailable_faults", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unavailable: Vec<String>,
-    /// The failover time that the run measured, if it was longer than the plan assumed. See [`Test::adapted`].
+    /// The failover time that the run measured, if it was longer than the plan assumed. See [`Plan::adapted`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_failover_time: Option<Span>,
     /// Why the run omitted the rest of its schedule.
@@ -285,7 +285,7 @@ pub struct ThreadPlace {
     pub read_mode: String,
 }
 
-impl Test {
+impl Plan {
     pub(super) fn of(parts: Parts) -> Self {
         Self(Arc::new(parts))
     }
