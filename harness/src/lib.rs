@@ -24,7 +24,7 @@ pub use splitbrain_runner::config::registry::Registry;
 pub use splitbrain_runner::failure::Failure;
 pub use test_run::{Finished, Run};
 
-use splitbrain_runner::config::{catalog, options, rerun};
+use splitbrain_runner::config::{options, rerun};
 use splitbrain_runner::{assess, check, config, exit, failure, names, output, report, run, store, utc};
 use splitbrain_studies::{
     bisect, bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate,

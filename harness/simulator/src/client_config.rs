@@ -3,7 +3,7 @@
 //! 2012).
 
 use splitbrain_checker::history::VersionScope;
-use splitbrain_systems::{Asked, OfferedMode, System};
+use splitbrain_systems::{Asked, OfferedMode};
 
 use super::options::NODES_MAX;
 use super::protocols::SimulatedSystem;

@@ -6,7 +6,6 @@ use clap::Args;
 use serde::Serialize;
 use splitbrain_nemesis::sandbox::{self, Probe, SubordinateIds};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::System;
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};

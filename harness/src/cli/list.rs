@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
-use splitbrain_systems::{MutantInfo, System, Venue};
+use splitbrain_systems::{MutantInfo, Venue};
 
-use crate::catalog;
 use crate::output::{self, Table};
 use crate::workload::Workload;
 use crate::workload::ops::OWN_RULE;
@@ -320,7 +319,7 @@ fn detecting_command(mutant: &MutantInfo) -> String {
 mod tests {
     #[test]
     fn the_overview_fits_one_screen() {
-        let text = super::overview_text(80, &Registry::default());
+        let text = super::overview_text(80, &crate::Registry::default());
         assert!(text.lines().count() < 24, "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     }

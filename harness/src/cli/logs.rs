@@ -8,7 +8,6 @@ use regex_lite::Regex;
 use splitbrain_reports::event_log::Entry;
 use splitbrain_runner::logs::{self, source};
 
-use crate::config::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;

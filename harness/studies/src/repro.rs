@@ -24,7 +24,6 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::merged::Merged;
 use crate::output;
-use crate::rerun;
 use crate::run;
 use crate::schedule_file;
 use crate::shrink::{has_same_error, is_reproduced};

@@ -1,7 +1,6 @@
 //! System files that are rejected before anything starts, and those that `init` writes.
 
 use splitbrain_drivers::DRIVERS;
-use splitbrain_runner::config::catalog;
 use splitbrain_systems::{CATALOG, STARTERS, SystemSpec};
 
 use crate::support::{Workspace, assert_contains};

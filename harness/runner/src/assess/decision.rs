@@ -2,7 +2,6 @@
 
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
-use splitbrain_systems::System;
 
 use super::Recording;
 use splitbrain_systems::TestedSystem;

@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use splitbrain_checker::history::History;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
-use splitbrain_systems::System;
 
 use super::acceleration::Acceleration;
 use super::history::{Examined, examine};

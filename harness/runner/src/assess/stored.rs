@@ -9,7 +9,6 @@ use super::history::count_events;
 use super::names::RUN_FINISHED;
 use super::rules::completeness;
 use super::{Assessed, assess, decision};
-use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::config::schedule_file;
 use crate::failure::{Failure, Result};

@@ -8,14 +8,14 @@ use std::path::Path;
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::secrets::{Length, truncated};
 use splitbrain_reports::build::Build;
-use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, System, SystemSpec, Task, Volume};
+use splitbrain_systems::{NodeAddrs, NodePlan, NodeSpec, Site, Task, Volume};
 
 use crate::cluster::container;
+use crate::config::configure;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::config::upgrade::upgraded;
-use crate::config::{catalog, configure};
 use crate::failure::{Failure, Result};
 use crate::fetch::{self, image};
 use code::{Code, THIS_PROGRAM};

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use splitbrain_nemesis::commands::FaultCommands;
 use splitbrain_nemesis::process::UnexpectedExit;
-use splitbrain_systems::System;
 
 use super::nodes::Cluster;
 use super::{external, nodes};

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use splitbrain_consensus::Role;
 use splitbrain_drivers::StatusError;
-use splitbrain_systems::System;
 use tokio::task::spawn_blocking;
 
 use super::host_load::HostLoad;

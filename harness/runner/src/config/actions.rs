@@ -1,7 +1,6 @@
 //! The actions in a schedule: each must be one of the system's.
 
 use splitbrain_nemesis::schedule::{ANY_ACTION, FaultKind, FaultSpec, Schedule};
-use splitbrain_systems::System;
 
 use crate::config::registry::Registry;
 use crate::failure::{Failure, Result, contradiction};
@@ -67,7 +66,6 @@ pub(super) fn name_actions(schedule: &mut Schedule, system: &TestedSystem) -> Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::catalog;
 
     #[test]
     fn an_action_without_its_type_gets_the_correct_spelling() {

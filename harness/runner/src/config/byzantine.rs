@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{OfferedMode, System};
+use splitbrain_systems::OfferedMode;
 
 use super::plan::Plan;
 use crate::failure::Result;
@@ -112,7 +112,7 @@ mod tests {
         );
         assert_eq!(plan(&first.command).command, first.command);
     }
-    use crate::config::catalog;
+
     use crate::config::configure;
     use crate::config::options::Options;
 

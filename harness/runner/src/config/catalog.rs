@@ -7,11 +7,8 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::VersionScope;
 use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::SettingError;
-use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Scope};
 use splitbrain_systems::compose::is_compose_file;
-use splitbrain_systems::{
-    Install, MutantInfo, OfferedMode, Properties, REGISTER, System, SystemSpec, catalog_spec,
-};
+use splitbrain_systems::{Install, MutantInfo, OfferedMode, Properties, REGISTER, SystemSpec, catalog_spec};
 
 use super::registry::Registry;
 use crate::failure::{Failure, Result};

@@ -1,7 +1,7 @@
 //! What the read modes of a run are held to: what their system claims of them or the user says, as far as the workload shows it.
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_systems::{Asked, OfferedMode, System};
+use splitbrain_systems::{Asked, OfferedMode};
 
 use super::catalog;
 use super::plan::JudgedMode;
@@ -153,11 +153,7 @@ fn of_workload(system: &TestedSystem, mode: &OfferedMode, workload: &Workload) -
 
 /// What a read mode is held to with these ops. Where the file of a user's own system does not say, that is what Maelstrom asks.
 fn of_ops(system: &TestedSystem, mode: &OfferedMode, ops: &Ops) -> Option<&'static str> {
-    let own = system
-        .spec()
-        .read_modes
-        .iter()
-        .find(|own| system.spec().name == mode.name);
+    let own = system.spec().read_modes.iter().find(|own| own.name == mode.name);
     match own {
         Some(own) if own.claim.is_none() => Some(ops.claim),
         None if system.properties().is_eventual => Some(ops.claim),

@@ -1,6 +1,6 @@
 //! The load of a run: its mix, rate, concurrency and timeout.
 
-use splitbrain_systems::{System, SystemSpec};
+use splitbrain_systems::SystemSpec;
 
 use super::catalog;
 use super::defaults::{MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT};

@@ -7,7 +7,6 @@ use clap_complete::engine::{
 };
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
-use splitbrain_nemesis::schedule::FaultKind;
 
 use super::default_faults::ALL_FAULTS;
 use super::registry::Registry;

@@ -7,7 +7,7 @@ use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::process::find_faketime;
 use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{Clocks, MembershipChanges, System};
+use splitbrain_systems::{Clocks, MembershipChanges};
 
 use super::options::Options;
 use super::plan::Plan;

@@ -2,7 +2,6 @@
 
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
-use splitbrain_systems::System;
 
 use super::plan::Plan;
 use crate::failure::Result;

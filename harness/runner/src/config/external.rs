@@ -1,7 +1,7 @@
 //! What a test of an existing cluster may do (docs/guides/existing-clusters.md).
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{System, SystemSpec};
+use splitbrain_systems::SystemSpec;
 
 use super::plan::Plan;
 use super::{Speed, draw_seed};

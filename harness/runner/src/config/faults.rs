@@ -1,11 +1,9 @@
 //! The faults of a run: read from a schedule file, or generated from the seed for the system's time scale.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Mixture, Schedule, UpgradeVariant};
-use splitbrain_systems::System;
 
 use super::actions::name_actions;
 use super::defaults::TIME_LIMIT_DEFAULT;
@@ -330,6 +328,7 @@ mod tests {
     use super::*;
     use crate::config::configure;
     use crate::config::registry::Registry;
+    use std::time::Duration;
 
     fn plan(options: &str) -> Plan {
         let line = format!("splitbrain run --nemesis partition,kill,pause --timing scheduled {options}");

@@ -348,7 +348,7 @@ pub(super) fn assign_variants(plan: &Plan, schedule: &mut Schedule) -> Result<()
 }
 
 /// Whether [`assign_variants`] determines the variants of this type.
-pub(super) fn is_assigned(plan: &Plan, kind: splitbrain_nemesis::schedule::FaultKind) -> bool {
+pub(super) fn is_assigned(plan: &Plan, kind: FaultKind) -> bool {
     let mut variants = plan.faults.variants.iter().filter(|it| it.kind() == kind);
     variants.any(|it| it.scope().is_some() || it.erases_data())
 }

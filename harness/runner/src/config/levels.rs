@@ -1,7 +1,7 @@
 //! Read modes that are isolation levels. Such a level holds among transactions that all have it, so a run has one.
 
 use splitbrain_isolation::Level;
-use splitbrain_systems::{Asked, OfferedMode, System};
+use splitbrain_systems::{Asked, OfferedMode};
 
 use crate::failure::Result;
 use crate::failure::contradiction;

@@ -2,7 +2,7 @@
 
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::{FaultKind, Schedule};
-use splitbrain_systems::{MembershipChanges, System};
+use splitbrain_systems::MembershipChanges;
 
 use super::plan::Plan;
 use crate::failure::{Result, contradiction};

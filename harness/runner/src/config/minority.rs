@@ -6,7 +6,6 @@ use splitbrain_drivers::Driver as _;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 
-use super::catalog;
 use super::plan::Plan;
 use crate::failure::{Result, contradiction};
 use crate::workload::mix_seed;

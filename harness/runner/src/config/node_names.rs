@@ -5,7 +5,6 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Selector;
 use splitbrain_systems::Site;
 
-use super::catalog;
 use super::plan::Plan;
 use crate::failure::Failure;
 

@@ -1,10 +1,8 @@
 //! The workload that a system file defines with a program of its own.
 
-use splitbrain_systems::{Site, SystemSpec};
+use splitbrain_systems::Site;
 
-use super::catalog;
 use super::plan::Plan;
-use crate::config::registry::Registry;
 use crate::failure::{Failure, Result};
 use crate::user_workload::Program;
 

@@ -11,15 +11,11 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule};
-use splitbrain_reports::migrate;
-use splitbrain_systems::{Maelstrom, PROGRAM, System, SystemSpec, catalog_spec};
+use splitbrain_systems::{Maelstrom, PROGRAM, SystemSpec};
 
-use super::availability::Availability;
 use super::catalog;
 use super::claims::PER_CONNECTION;
-use super::control::Control;
 use super::defaults::OK_OPS_MIN;
-use super::fault_weights::FaultWeights;
 use super::options::Options;
 use super::registry::Registry;
 use super::rerun;
@@ -28,7 +24,7 @@ use super::sequence::Omission;
 use super::speed::Speed;
 use crate::failure::{Failure, Result};
 use crate::host::HostFacts;
-use crate::units::{Span, SpanRange, Timing};
+use crate::units::Span;
 use crate::user_workload::{self, Program};
 use crate::workload::{
     Mix, OPT_IN_WORKLOADS, OpGenerator, Ops, Spacing, WORKLOADS, Weights, Workload, default_load, ops,

@@ -1,7 +1,6 @@
 //! The settings in which a run of a bundled system differs from that of any other.
 
 use splitbrain_nemesis::disk::Model;
-use splitbrain_systems::System;
 use splitbrain_systems::TestedSystem;
 
 /// What a run may assume about its system.

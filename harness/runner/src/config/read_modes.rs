@@ -1,9 +1,8 @@
 //! Selecting the read modes of a run.
 
 use splitbrain_nemesis::schedule::{DRIFT_PPM, FaultKind};
-use splitbrain_systems::{Asked, OfferedMode, System};
+use splitbrain_systems::{Asked, OfferedMode};
 
-use super::catalog;
 use crate::config::registry::Registry;
 use crate::failure::{Result, contradiction};
 use crate::output;

@@ -10,7 +10,6 @@ use splitbrain_nemesis::node::NodeSet;
 use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
 use splitbrain_systems::{CATALOG, FileClient, System, TestedSystem, catalog_spec};
 
-use crate::failure::{Failure, Result};
 use crate::workload::checker::Checker;
 use crate::workload::{Model, OPT_IN_WORKLOADS, WORKLOADS, Workload};
 
@@ -88,7 +87,7 @@ impl Registry {
     ///
     /// # Errors
     /// If a name is invalid or taken, or a system or workload refers to something unknown.
-    pub fn check(&self) -> std::result::Result<(), String> {
+    pub fn check(&self) -> Result<(), String> {
         unique("system", self.systems.iter().map(|system| system.name()))?;
         unique("driver", self.drivers.iter().map(|driver| driver.name()))?;
         let aliases = self
@@ -216,7 +215,7 @@ impl Registry {
 }
 
 /// Checks that the names differ, and that they can appear in options and file names.
-fn unique<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> std::result::Result<(), String> {
+fn unique<'a>(kind: &str, names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for name in names {
         if name.is_empty()

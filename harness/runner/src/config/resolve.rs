@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
-use splitbrain_nemesis::schedule::{FaultKind, Schedule};
-use splitbrain_systems::{OfferedMode, PROGRAM, System, SystemSpec};
+use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::{OfferedMode, PROGRAM, SystemSpec};
 
 use super::byzantine::nodes_can_lie;
 use super::disks::disks_can_fail;
@@ -21,7 +21,6 @@ use super::levels::one_level;
 use super::options::Options;
 use super::plan::{FaultPlan, LoadPlan, Parts, Plan, Resolved, Topology, node_names};
 use super::read_modes::{all_read_modes, read_modes, voids_trust_in_clocks, without_trust_in_clocks};
-use super::rerun;
 use super::secrets::references;
 use super::suite::SUITE;
 use super::unused::hidden;
@@ -29,7 +28,6 @@ use crate::config::registry::Registry;
 use crate::failure::{Failure, Result, contradiction};
 use crate::host::HostFacts;
 use crate::output;
-use crate::units::Span;
 use crate::utc::Utc;
 use crate::workload::{Mix, Spacing, Workload};
 use splitbrain_systems::TestedSystem;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{Clocks, System};
+use splitbrain_systems::Clocks;
 
 use super::plan::Plan;
 use crate::failure::{Failure, Result};

@@ -6,10 +6,9 @@
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_systems::System;
 
 use super::plan::Plan;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::units::Span;
 use splitbrain_systems::TestedSystem;
 

@@ -85,7 +85,7 @@ pub fn hidden(mutant: &MutantInfo, workload: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::catalog;
+
     use crate::config::registry::Registry;
 
     fn notes_on(line: &str) -> Vec<String> {

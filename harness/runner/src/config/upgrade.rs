@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{NodePlan, System};
+use splitbrain_systems::NodePlan;
 
 use super::catalog;
 use super::plan::{Plan, Resolved};

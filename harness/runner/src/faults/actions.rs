@@ -9,7 +9,7 @@ use splitbrain_nemesis::actions::{Actions, NodeControl, Response};
 use splitbrain_nemesis::commands::FaultCommands;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Selector;
-use splitbrain_systems::{System, Task};
+use splitbrain_systems::Task;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 

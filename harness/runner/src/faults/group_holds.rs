@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splitbrain_nemesis::conductor::{Held, Hold, Step};
+use splitbrain_nemesis::conductor::Held;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::FaultKind;
 

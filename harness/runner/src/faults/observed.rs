@@ -3,15 +3,14 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use splitbrain_nemesis::conductor::{Held, Hold, Step};
+use splitbrain_nemesis::conductor::Held;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::Wait;
 
 use super::failovers::Succession;
 use super::group_holds::GroupHolds;
 use super::nemesis::Context;
-use super::pacing::{self, Observer, REPEAT_TIME, Serving};
-use crate::cluster::recovery::recovery_time;
+use super::pacing::{Observer, REPEAT_TIME, Serving};
 use crate::config::time_scale::{FAILOVER_WAIT, Failover};
 use crate::recording::Pending;
 

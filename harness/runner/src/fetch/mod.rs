@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use splitbrain_systems::{Released, Source, System, SystemSpec};
+use splitbrain_systems::{Released, Source};
 
 pub use pins::ALLOW_UNPINNED;
 pub(crate) use pins::sha256;

@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::NemesisEvent;
 
 use crate::failure::{Failure, Result};

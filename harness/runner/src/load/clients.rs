@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
-use splitbrain_systems::System;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Version};
 use splitbrain_consensus::{NodeId, Version as WireVersion};
-use splitbrain_drivers::{Call, Completion, Connection, Driver, Endpoint, LateResponse};
+use splitbrain_drivers::{Call, Completion, Connection, Endpoint, LateResponse};
 use splitbrain_service::wire::{self, ErrorCode, RequestBody};
 use tokio::time::Instant;
 

@@ -15,7 +15,6 @@ use splitbrain_nemesis::process::UnexpectedExit;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
 use super::{Event, Facts};
-use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::masking;
 use crate::store::RunDirectory;

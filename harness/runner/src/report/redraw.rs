@@ -7,7 +7,6 @@ use splitbrain_reports::results::RunResults;
 use super::write;
 use crate::check::RunHistory;
 use crate::check::long::Long;
-use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::failure::{Failure, Result};
 use crate::history::read_nemesis;

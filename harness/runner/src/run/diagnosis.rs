@@ -1,6 +1,5 @@
 //! `doctor SYSTEM`: starts a cluster, tries each operation once, and shows the requests, the responses and what is wrong.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -24,7 +23,7 @@ use crate::cluster::view::View;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
 use crate::config::registry::Registry;
-use crate::config::{self, catalog, claims};
+use crate::config::{self, claims};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;

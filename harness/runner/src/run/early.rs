@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 use splitbrain_checker::codec::Format;
-use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::ongoing::Ongoing;
 use splitbrain_clock::real;
 use splitbrain_reports::results::JOINT;
@@ -24,14 +23,13 @@ use crate::check::claim_checker::{ClaimChecker, Context};
 use crate::check::claims::{context, groups};
 use crate::check::run_options;
 use crate::config::plan::Plan;
-use crate::config::{rerun, unpromised_by};
+use crate::config::unpromised_by;
 use crate::failure::Result;
 use crate::history::Buffer;
 use crate::history::Pen;
 use crate::output;
 use crate::recording::EarlyStop;
 use crate::units::Span;
-use crate::workload::ops::OWN_RULE;
 
 /// How long the thread rests at least: what breaks a claim is to be found within a second.
 const REST_MIN: Duration = Duration::from_millis(200);

@@ -1,12 +1,10 @@
 //! The live step of a run: it starts the cluster, applies the load and the faults, waits for recovery, and records what it sees.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::System;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, MissedTickBehavior};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
 use splitbrain_consensus::Version;
-use splitbrain_drivers::{Call, Completion, Connection, Driver, transcript};
+use splitbrain_drivers::{Call, Completion, Connection, transcript};
 use splitbrain_reports::results::SystemError;
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody, encode_reply};
 use splitbrain_systems::NodeAddrs;

@@ -1,6 +1,5 @@
 //! Starts the cluster, runs the load and the faults, and stops everything again. All that the rules need is recorded.
 
-use std::borrow::Cow;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use splitbrain_clock::real;
 use splitbrain_consensus::{NodeId, Role};
 use splitbrain_drivers::{Driver, StatusError};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::{FORMED, NodeAddrs, System, Task, state_dir};
+use splitbrain_systems::{FORMED, NodeAddrs, Task, state_dir};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 

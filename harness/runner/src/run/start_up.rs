@@ -7,7 +7,7 @@ use splitbrain_consensus::NodeId;
 use splitbrain_drivers::{NodeStatus, StatusError};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::SystemError;
-use splitbrain_systems::{NodeAddrs, System};
+use splitbrain_systems::NodeAddrs;
 use tokio::task::JoinSet;
 use tokio::time;
 

@@ -3,15 +3,24 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const PHASES: [&str; 15] = [
+const PHASES: [&str; 24] = [
+    "utc",
+    "exit",
+    "failure",
+    "names",
     "output",
+    "host",
+    "masking",
+    "subprocess",
     "fetch",
+    "user_workload",
     "config",
     "store",
     "history",
     "recording",
     "logs",
     "cluster",
+    "build",
     "load",
     "faults",
     "suite",
@@ -39,7 +48,14 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 
 fn assert_order(directory: &str, modules: &[&str]) {
     for (index, module) in modules.iter().enumerate() {
-        for (path, text) in sources(&Path::new(directory).join(module)) {
+        let path = Path::new(directory).join(module);
+        let file = || {
+            vec![(
+                path.clone(),
+                fs::read_to_string(path.with_extension("rs")).unwrap(),
+            )]
+        };
+        for (path, text) in if path.is_dir() { sources(&path) } else { file() } {
             let mut imported = text
                 .split("crate::")
                 .skip(1)

@@ -13,7 +13,7 @@ use splitbrain_node::maelstrom::MaelstromArgs;
 
 use super::serve::{ServeArgs, serve};
 use crate::config::plan::node_names;
-use crate::config::{self, catalog};
+use crate::config::{self};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::Options;

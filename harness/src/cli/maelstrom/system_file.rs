@@ -8,7 +8,6 @@ use serde_json::json;
 use splitbrain_systems::SystemSpec;
 
 use super::args::TestArgs;
-use crate::config::catalog;
 use crate::config::defaults::MAELSTROM_OP_TIMEOUT;
 use crate::config::rerun::quoted;
 use crate::failure::{Failure, Result};

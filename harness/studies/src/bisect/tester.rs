@@ -18,7 +18,6 @@ use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
 use crate::bugs::{Occurrence, Replay, Symptom};
 use crate::config::options::Options;
-use crate::config::plan::Plan;
 use crate::executor::status::Status;
 use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;

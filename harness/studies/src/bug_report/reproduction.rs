@@ -3,8 +3,6 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use splitbrain_systems::SystemSpec;
-
 use super::archive::NAME;
 use crate::config::plan::Plan;
 use crate::config::secrets::references;

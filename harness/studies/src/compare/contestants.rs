@@ -1,7 +1,7 @@
 //! Who takes part.
 
 use splitbrain_reports::comparison::Contestant;
-use splitbrain_systems::{Asked, MutantInfo, OfferedMode, System};
+use splitbrain_systems::{Asked, MutantInfo, OfferedMode};
 
 use crate::catalog;
 use crate::failure::{Failure, Result};

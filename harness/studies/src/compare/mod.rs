@@ -37,7 +37,6 @@ use self::headline::verdict;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
-use crate::config::plan::Plan as RunPlan;
 use crate::executor::{Batches, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};

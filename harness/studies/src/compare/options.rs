@@ -6,7 +6,6 @@ use clap::{Args, FromArgMatches as _};
 
 use super::scenarios::Scenario;
 use crate::catalog;
-use crate::config::completion;
 use crate::config::defaults::STORE_DEFAULT;
 use crate::failure::Failure;
 use crate::rerun;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use splitbrain_nemesis::schedule::{FaultKind, Intervals};
 use splitbrain_reports::assessment::Limit;
-use splitbrain_systems::{OfferedMode, System};
+use splitbrain_systems::OfferedMode;
 
 use super::child_run::Assessments;
 use super::contestants::{Entrant, contestants};

@@ -17,13 +17,11 @@ use tokio::sync::watch;
 
 use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::config::options::Options;
-use crate::config::plan::Plan;
 use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{IMAGES, MAX_LAYER};
 use crate::fetch::{ALLOW_UNPINNED, CACHE};
-use crate::rerun;
 use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
 
 /// How many lines of a failed child's output an error quotes.

@@ -10,7 +10,6 @@ use splitbrain_reports::results::RunResults;
 use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
-use crate::rerun;
 use crate::schedule_file;
 use crate::store::RunDirectory;
 use splitbrain_runner::config::registry::Registry;

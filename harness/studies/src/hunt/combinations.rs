@@ -294,7 +294,6 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn an_untested_combination_is_preferred_to_a_missed_one_and_that_to_a_tested_one() {

@@ -51,7 +51,7 @@ mod tests {
     use splitbrain_runner::config::registry::Registry;
 
     use super::*;
-    use crate::catalog;
+
     use crate::units::Span;
 
     #[test]

@@ -52,7 +52,6 @@ pub(super) fn draw(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn crashes_come_at_the_pace_at_which_nodes_start() {

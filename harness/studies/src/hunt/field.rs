@@ -6,13 +6,12 @@ use splitbrain_nemesis::sandbox::{self, Probe};
 use splitbrain_nemesis::schedule::FileOp;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Trigger};
 use splitbrain_reports::results::FaultRecord;
-use splitbrain_systems::{MembershipChanges, System};
+use splitbrain_systems::MembershipChanges;
 
 use super::corruption::Corruptions;
 use super::swarm::Swarm;
 use super::throttle::Throttle;
 use super::untested::Untested;
-use crate::catalog;
 use crate::claims;
 use crate::config::default_faults::{host_lacks, is_default, suits};
 use crate::config::voids_trust_in_clocks;

@@ -11,7 +11,6 @@ use super::untested::UNTESTED_FAULTS;
 use super::{HuntOptions, effort, findings, observed, omitted, report, simulator, swarm};
 use crate::bugs::Checks;
 use crate::config::Speed;
-use crate::config::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;

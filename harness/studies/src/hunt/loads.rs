@@ -363,7 +363,7 @@ fn usable_modes<'a>(
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_runner::config::registry::Registry;
+
     use std::collections::BTreeSet;
 
     use super::*;

@@ -46,7 +46,6 @@ pub(crate) use finish::RECORD;
 pub use record::{Failed, Found, Record, Seen};
 pub(crate) use report::{Listed, PAGE};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::System;
 
 use self::corpus::Corpus;
 use self::field::{Field, Wanted};

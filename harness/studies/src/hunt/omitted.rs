@@ -83,7 +83,6 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn a_strategy_is_listed_with_the_setting_that_enables_it() {

@@ -130,7 +130,6 @@ impl Steps {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn some_runs_have_a_latency_if_the_machine_can_delay_messages() {

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use splitbrain_systems::{System, SystemSpec};
 
 use super::trial::Trial;
 use crate::workload::Random;
@@ -149,7 +148,6 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::catalog;
 
     #[test]
     fn only_a_value_that_never_starts_is_an_error() {

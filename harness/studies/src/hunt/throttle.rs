@@ -91,7 +91,6 @@ impl Throttle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use splitbrain_runner::config::registry::Registry;
 
     #[test]
     fn the_rate_halves_after_an_overload_but_never_below_what_was_sustained() {

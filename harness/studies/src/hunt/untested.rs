@@ -207,7 +207,6 @@ fn has_upgraded_all(results: &RunResults) -> bool {
 #[cfg(test)]
 mod tests {
     use splitbrain_reports::assessment::{Finding, FindingKind};
-    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
     use crate::samples;

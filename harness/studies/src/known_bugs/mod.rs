@@ -14,7 +14,6 @@ use splitbrain_reports::results::{RunResults, RunVerdict};
 use published::WITHDRAWN;
 pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
 
-use crate::catalog;
 use crate::config::Speed;
 use crate::config::defaults::STORE_DEFAULT;
 use crate::executor::{Stored, run_alone, run_command};

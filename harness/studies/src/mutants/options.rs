@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use splitbrain_systems::{MutantInfo, System, Venue};
+use splitbrain_systems::{MutantInfo, Venue};
 
-use crate::catalog;
 use crate::failure::{Failure, Result};
 use crate::names;
 use crate::simulate::{self, simulated_systems};

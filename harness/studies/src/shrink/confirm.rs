@@ -6,7 +6,6 @@ use super::setup::Setup;
 use super::trial::{Best, Trials, empty_step};
 use crate::executor::retention::remove;
 use crate::output;
-use splitbrain_runner::config::registry::Registry;
 
 /// A smaller run that stands, and how often it failed in fresh runs.
 struct Confirmed {
@@ -140,6 +139,7 @@ pub(super) mod tests {
 
     use super::*;
     use crate::config::configure;
+    use crate::config::registry::Registry;
     use crate::exit::Exit;
     use crate::failure::Result;
     use crate::options::Options;

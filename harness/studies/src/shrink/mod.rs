@@ -53,7 +53,6 @@ use self::stored::Stored;
 use self::trial::{Bench, Trials};
 use crate::bugs::choose_bug;
 use crate::config::Speed;
-use crate::config::plan::Plan;
 use crate::executor::status::roughly;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};

@@ -12,8 +12,6 @@ use crate::executor::retention::{remove, results_in, runs_in};
 use crate::executor::{Batches, Finished, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::rerun;
-use crate::schedule_file;
 use crate::store::RunDirectory;
 
 /// What a run is thought to take beyond its load while none has ended: starting, healing, judging, drawing.

@@ -9,7 +9,6 @@ use super::timeline::Timeline;
 use crate::config::options::Options;
 use crate::config::plan::JudgedMode;
 use crate::config::plan::Plan;
-use crate::rerun;
 use crate::time_scale::{self, TimeScale};
 use crate::units::Concurrency;
 use crate::units::Span;

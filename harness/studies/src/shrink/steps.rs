@@ -1,7 +1,6 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
 use splitbrain_reports::results::JOINT;
-use splitbrain_systems::{System, SystemSpec};
 
 use super::ddmin::ddmin;
 use super::least::least;
@@ -10,7 +9,6 @@ use super::setup::LONG_RUN;
 use super::timeline::{Quiet, Timeline};
 use super::trial::Trials;
 use crate::units::Span;
-use splitbrain_systems::TestedSystem;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
 const ROUNDS_MAX: u32 = 8;

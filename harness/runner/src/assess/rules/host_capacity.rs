@@ -4,7 +4,6 @@ use splitbrain_reports::assessment::Gap;
 
 use crate::assess::Recording;
 use crate::assess::outcome::Outcome;
-use crate::config::rerun;
 use crate::units::Span;
 
 /// The factor by which the suggested command lowers the rate.

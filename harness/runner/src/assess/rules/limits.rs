@@ -15,7 +15,6 @@ use crate::assess::outcome::Outcome;
 use crate::config::derived::Adaptation;
 use crate::config::minority::partial_replicas;
 use crate::config::plan::Plan;
-use crate::config::time_scale::Failover;
 use crate::config::voids_trust_in_clocks;
 use crate::report::cause;
 use crate::workload::Model;

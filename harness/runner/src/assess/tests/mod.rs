@@ -19,7 +19,6 @@ use tempfile::TempDir;
 
 use super::{assess, stored};
 use crate::config::Speed;
-use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::history::read_json_lines;
 use crate::recording::{Cause, Comparison, Event, Failure, Mismatch, Pending, Repetition, Setting, Unserved};

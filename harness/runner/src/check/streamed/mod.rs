@@ -34,9 +34,9 @@ use crate::workload::ops::{EVENTUAL, OWN_RULE};
 use crate::workload::{OPT_IN_WORKLOADS, Ops, WORKLOADS};
 
 /// The minimum number of operations in a window of a set, a counter or a queue.
-const WINDOW_OPS: usize = if cfg!(plan) { 12 } else { 4096 };
+const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };
 /// If a window has no linearization in a file of this size, the history up to there is checked before all is loaded.
-const PREFIX_FROM_BYTES: u64 = if cfg!(plan) { 0 } else { 32 << 20 };
+const PREFIX_FROM_BYTES: u64 = if cfg!(test) { 0 } else { 32 << 20 };
 /// A pass may always use this much memory, which is half of what [`memory::at_most`] reserves.
 const MEMORY_BYTES_MIN: usize = 16 << 20;
 

@@ -14,7 +14,7 @@ use super::{Attempt, Streamed, calls};
 use crate::failure::Result;
 
 /// Shorter parts are checked together.
-const PART_OPS_MIN: u32 = if cfg!(plan) { 8 } else { 2048 };
+const PART_OPS_MIN: u32 = if cfg!(test) { 8 } else { 2048 };
 
 /// The positions at which the parts begin. `None` if the history cannot be divided.
 pub(super) fn cuts(stream: &Stream) -> Option<Vec<u32>> {

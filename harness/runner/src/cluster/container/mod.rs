@@ -17,7 +17,6 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::node::Node;
-use splitbrain_systems::SystemSpec;
 
 use super::readiness::Timing;
 use crate::config::plan::Plan;

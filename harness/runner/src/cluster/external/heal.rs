@@ -5,7 +5,6 @@ use std::path::Path;
 use splitbrain_nemesis::node::Node;
 
 use super::{External, Pending};
-use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};

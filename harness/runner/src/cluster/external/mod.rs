@@ -22,9 +22,7 @@ use splitbrain_nemesis::commands::{FaultCommands, Target};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::UnexpectedExit;
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{
-    Address, FaultTasks, Injection, NodeAddrs, Placement, Site, System, SystemSpec, Task,
-};
+use splitbrain_systems::{Address, FaultTasks, Injection, NodeAddrs, Placement, Site, SystemSpec, Task};
 
 pub use self::heal::heal;
 use self::pending::Pending;
@@ -32,7 +30,7 @@ use super::command::shown;
 use super::deployment::{Deployment, Kind};
 use super::nodes::Cluster;
 use crate::config::plan::Plan;
-use crate::config::{catalog, rerun};
+use crate::config::rerun;
 use crate::failure::{FIX_PREFIX, Failure, Result};
 use crate::output;
 use crate::store::RunDirectory;

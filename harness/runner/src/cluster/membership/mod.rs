@@ -13,7 +13,7 @@ use std::time::Duration;
 use splitbrain_consensus::NodeId;
 use splitbrain_nemesis::membership::{MembersInForce, Membership};
 use splitbrain_nemesis::node::{Node, names};
-use splitbrain_systems::{MembershipChanges, System};
+use splitbrain_systems::MembershipChanges;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -14,7 +14,7 @@ use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeProcesses, UnexpectedExit};
 use splitbrain_nemesis::schedule::FaultKind;
-use splitbrain_systems::{CLIENT_PORT, Clocks, ClusterPlan, NodeAddrs, NodeSpec, Site, System, SystemSpec};
+use splitbrain_systems::{CLIENT_PORT, Clocks, ClusterPlan, NodeAddrs, NodeSpec, Site, SystemSpec};
 
 use super::{Cluster, DISKS};
 use crate::cluster::clocks::{self, CLOCKS};
@@ -23,7 +23,6 @@ use crate::cluster::groups::Group;
 use crate::cluster::{
     certificates, container, exec, host_names, maelstrom, membership, reach, sdk, supervisor,
 };
-use crate::config::catalog;
 use crate::config::minority::corruptible_nodes;
 use crate::config::plan::Plan;
 use crate::config::profile::Profile;
@@ -245,7 +244,7 @@ impl Builder<'_> {
 
     /// Stores the plans of the new version.
     fn prepare_upgrade(&self, cluster: &mut Cluster, old: &SystemSpec) -> Result<()> {
-        let Some((new, spec)) = self.upgrade.as_ref().and_then(|new| Some((new, new.spec()))) else {
+        let Some((new, spec)) = self.upgrade.as_ref().map(|new| (new, new.spec())) else {
             return Ok(());
         };
         let ClusterPlan { mut nodes, hosts, .. } = self.plan(spec, new)?;

@@ -9,13 +9,12 @@ use std::time::Duration;
 
 use splitbrain_clock::real;
 use splitbrain_consensus::NodeId;
-use splitbrain_drivers::Driver;
 use splitbrain_drivers::settings::Hosts;
 use splitbrain_nemesis::disk::Mount;
 use splitbrain_nemesis::network::Network;
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{NodeProcesses, NodeState, Nodes as _, RecordedExit, UnexpectedExit};
-use splitbrain_systems::{NodeAddrs, NodePlan, Phase, System, SystemSpec, Task};
+use splitbrain_systems::{NodeAddrs, NodePlan, Phase, SystemSpec, Task};
 
 use super::deployment::{Deployment, Kind};
 use super::groups::Group;

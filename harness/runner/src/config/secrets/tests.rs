@@ -28,7 +28,7 @@ fn configured(files: &[(&str, &str)], options: &str) -> (TempDir, Plan) {
 
 fn stored(plan: &Plan) -> Plan {
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&file, plan.to_json()).unwrap();
+    fs::write(&file, plan.to_json()).unwrap();
     Plan::read(file.path(), plan.registry()).unwrap()
 }
 

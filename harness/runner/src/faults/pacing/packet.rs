@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splitbrain_nemesis::conductor::{Held, Step};
+use splitbrain_nemesis::conductor::Held;
 use splitbrain_nemesis::schedule::FaultKind;
 
 use crate::config::plan::Plan;

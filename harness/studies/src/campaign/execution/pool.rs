@@ -4,7 +4,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::campaign::planning::plan::Plan;
-use crate::catalog;
 use crate::executor::capacity::Admission;
 use crate::executor::{Executor, Finished, Priority};
 use crate::exit::Exit;

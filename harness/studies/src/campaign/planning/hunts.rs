@@ -9,8 +9,8 @@ use super::planned_file::PlannedFile;
 use serde::Deserialize;
 
 use crate::failure::{Failure, Result};
+use crate::hunt;
 use crate::units::{Span, Timing};
-use crate::{catalog, hunt};
 use splitbrain_runner::config::registry::Registry;
 
 /// The budget of a hunt for a mutant, or in a campaign without a budget.

@@ -11,7 +11,6 @@ use crate::config;
 use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
-use crate::rerun;
 use splitbrain_runner::config::registry::Registry;
 
 /// The nemesis name that disables fault injection.

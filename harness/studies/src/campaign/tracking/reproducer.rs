@@ -18,10 +18,10 @@ use crate::config::options::Options;
 use crate::config::plan::Plan;
 use crate::executor::run_command;
 use crate::failure::{Failure, Result};
+use crate::rerun;
 use crate::shrink::Setup;
 use crate::store::RunDirectory;
 use crate::units::Span;
-use crate::{rerun, schedule_file};
 use splitbrain_runner::config::registry::Registry;
 
 /// What a run takes beyond its load, roughly.

@@ -381,7 +381,6 @@ pub(super) fn summary(points: &[CrashPoint]) -> String {
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::node::Node;
-    use splitbrain_runner::config::registry::Registry;
 
     use super::*;
 

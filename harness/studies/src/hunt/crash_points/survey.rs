@@ -192,7 +192,6 @@ fn points(phases: &[Phase], faults: &[FaultRecord], events: &[FileEvent]) -> Vec
 mod tests {
     use splitbrain_nemesis::node::NodeSet;
     use splitbrain_nemesis::schedule::Name;
-    use splitbrain_runner::config::registry::Registry;
 
     use super::super::ELECTION;
     use super::super::tests::{event, fault};

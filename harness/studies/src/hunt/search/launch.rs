@@ -12,7 +12,6 @@ use crate::hunt::strategy::{BURSTS, Method, Strategy};
 use crate::hunt::trial::Trial;
 use crate::hunt::{crash_points, throttle};
 use crate::workload::Random;
-use splitbrain_runner::config::registry::Registry;
 
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
 const BEYOND_LOAD: Duration = Duration::from_secs(3);

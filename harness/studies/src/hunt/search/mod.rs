@@ -40,7 +40,6 @@ use crate::failure::{Failure, Result};
 use crate::output::plural;
 use crate::store::RunDirectory;
 use crate::units::Span;
-use splitbrain_runner::config::registry::Registry;
 
 /// The temporary store of the runs, in the hunt's directory.
 const TRIED: &str = "tried";

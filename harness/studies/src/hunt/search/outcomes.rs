@@ -19,7 +19,6 @@ use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 
-use crate::config::plan::Plan;
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
 use crate::hunt::events::observations;
@@ -32,7 +31,6 @@ use crate::hunt::trial::Trial;
 use crate::output;
 use crate::shrink::is_lost_service;
 use crate::store::RunDirectory;
-use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
