@@ -37,6 +37,14 @@ use splitbrain_workloads::units;
 /// Call it before starting any thread, because a run must enter its namespaces first. Commands such as `hunt` start this program
 /// again, so it must always register the same things.
 pub fn main(registry: Registry) -> ExitCode {
+    let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
+    rerun::set_program_name(
+        program
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned(),
+    );
     match registry.check() {
         Ok(()) => cli::main(&registry),
         Err(problem) => {

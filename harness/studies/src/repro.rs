@@ -355,6 +355,7 @@ mod tests {
                 (test.cluster.nodes.len(), 1),
                 again.time_limit.unwrap(),
                 test.seed,
+                &test.registry().fault_kinds(),
             )
             .unwrap()
         });
@@ -373,7 +374,10 @@ mod tests {
             let stop_ms = &mut json["schedule"]["events"][0]["stop_ms"];
             *stop_ms = (stop_ms.as_u64().unwrap() - 1).into();
         });
-        assert_eq!(faults_again(&test), (Some(test.faults.schedule.clone()), false));
+        assert_eq!(
+            faults_again(&test),
+            (Some(test.faults.schedule.clone().without_waits()), false)
+        );
     }
 
     #[test]

@@ -14,6 +14,7 @@ use splitbrain_runner::config::schedule_file;
 use splitbrain_workloads::units::Span;
 
 use crate::support::{self, Workspace, assert_contains, repository};
+use splitbrain_runner::config::registry::Registry;
 
 pub(crate) fn unpack_archive(archive: &Path) -> Workspace {
     let workspace = Workspace::new();
@@ -107,7 +108,14 @@ fn released_flags_exist_and_stored_files_open() {
         assert_flags_exist(&release.read("flags.txt"));
         assert_store_opens(&release);
         let schedule = release.path(&(only(&release, "store/clean") + "/schedule.toml"));
-        let schedule = schedule_file::read(&schedule, (3, 1), Span::seconds(4), 1).unwrap();
+        let schedule = schedule_file::read(
+            &schedule,
+            (3, 1),
+            Span::seconds(4),
+            1,
+            &Registry::default().fault_kinds(),
+        )
+        .unwrap();
         let faults = Vec::from_iter(schedule.events.iter().map(|it| (it.nodes.clone(), it.seed)));
         assert_eq!(faults, [(vec![Node(3)], 15_050_028_188_156_646_032)]);
         for (name, code) in [

@@ -26,7 +26,8 @@ fn resolve(line: &str) -> Result<Map<String, Value>, String> {
     let options = Options::from_command(&format!("splitbrain run --seed 1 --system {line}")).unwrap();
     let test = configure(options, &Registry::default()).map_err(|error| error.to_string())?;
     let mut fields: Map<String, Value> = serde_json::from_str(&test.to_json()).unwrap();
-    fields.retain(|name, _| !OMITTED.contains(&name.as_str()));
+    // The command has the arguments too.
+    fields.retain(|name, _| !OMITTED.contains(&name.as_str()) && name != "arguments");
     let modes = fields["read_modes"].as_array().unwrap().iter();
     let modes = modes.map(|mode| words(mode, "name claim claim_overridden per_connection"));
     fields["read_modes"] = modes.collect();

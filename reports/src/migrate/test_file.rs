@@ -11,7 +11,7 @@ pub fn test(json: &mut Value, catalog_file: impl FnOnce(&str) -> Option<Value>) 
         .as_str()
         .is_some_and(|it| it.contains(" --read-mode "));
     set_default(json, "has_all_read_modes", (!selects_modes).into());
-    if json["arguments"].is_null() {
+    if json["command"].is_string() && json["arguments"].is_null() {
         json["arguments"] = arguments(json).into();
     }
     // These servers were described in Rust, so their runs have no file.
@@ -69,6 +69,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_arguments_keep_the_keys_and_the_times_of_their_release() {
+        let mut json =
+            json!({"command": "splitbrain run --nemesis kill --store 'my runs'", "workload": "register"});
+        test(&mut json, |_| None);
+        let added = ["--key-distribution=hot-and-cold", "--timing=scheduled"];
+        assert_eq!(
+            json["arguments"],
+            json!(["--nemesis", "kill", "--store", "my runs", added[0], added[1]])
+        );
+    }
+
+    #[test]
     fn the_two_parts_of_a_system_file_become_one() {
         let mut stored = json!({
             "command": "splitbrain run --read-mode b --claim legal",
@@ -78,6 +90,7 @@ mod tests {
         test(&mut stored, |_| unreachable!());
         let current = json!({
             "command": "splitbrain run --read-mode b --consistency legal",
+            "arguments": ["--read-mode", "b", "--consistency", "legal", "--op-timeout=500ms"],
             "has_all_read_modes": false,
             "own_system": {"name": "a", "majority": true, "read-mode": [{"name": "b"}, {"name": "c", "lease": true}]},
         });

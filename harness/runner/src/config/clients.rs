@@ -1,7 +1,5 @@
 //! The load of a run: its mix, rate, concurrency and timeout.
 
-use splitbrain_systems::SystemSpec;
-
 use super::catalog;
 use super::defaults::{MAELSTROM_OP_TIMEOUT, OP_TIMEOUT_DEFAULT};
 use super::options::Options;
@@ -94,8 +92,10 @@ pub fn usual_rate(system: &TestedSystem, workload: &Workload, time_limit: Option
         .and_then(|limit| rate_max(workload, limit))
         .unwrap_or(f64::MAX);
     let of_workload = workload.ops.map(|ops| ops.rate.min(properties.rate_max).min(max));
-    let file = Some(system.spec()).filter(|file| !file.closed_loop);
-    of_workload.or(file.and_then(SystemSpec::default_rate))
+    of_workload.or(system
+        .spec()
+        .default_rate()
+        .filter(|_| !system.spec().closed_loop))
 }
 
 /// The number of client threads. By default, each node and read mode has some, because only a client at a stale node can detect it.

@@ -85,10 +85,19 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_named() {
+        let unknown = "partitoin=1"
+            .parse::<FaultWeights>()
+            .unwrap()
+            .resolve(&FaultKind::ALL);
+        assert!(
+            unknown
+                .unwrap_err()
+                .to_string()
+                .contains("did you mean `partition`")
+        );
         for (text, told) in [
             ("partition", "`partition` is not FAULT=WEIGHT"),
             ("partition=-1", "`partition=-1` is not FAULT=WEIGHT"),
-            ("partitoin=1", "did you mean `partition`"),
             ("kill=1,kill=2", "the fault kill has two weights"),
         ] {
             let error = text.parse::<FaultWeights>().unwrap_err();

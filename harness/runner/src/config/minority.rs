@@ -14,8 +14,7 @@ use crate::workload::mix_seed;
 pub(crate) fn partial_replicas(plan: &Plan) -> Option<usize> {
     // Most drivers have no such setting, and need no plan for the options of this test.
     plan.system().ok()?.properties().driver.replicas()?;
-    let file = plan.spec();
-    let driver = plan.registry().driver(file).ok()?;
+    let (file, driver) = (plan.spec(), plan.system().ok()?.plain_driver());
     let rendered = plan.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
     let voters = plan.layout().voters;
     rendered.driver.replicas().filter(|replicas| *replicas < voters)

@@ -31,7 +31,7 @@ impl NodeNames {
                 &options,
                 prefix.as_deref(),
             );
-            file.plan(plan.registry().driver(file).ok()?, &site, 0, 0).ok()
+            file.plan(plan.system().ok()?.plain_driver(), &site, 0, 0).ok()
         };
         let nodes = rendered().map(|rendered| rendered.nodes).unwrap_or_default();
         let names = nodes

@@ -5,23 +5,28 @@ use std::borrow::Cow;
 use super::options::Options;
 use crate::output::is_unprintable;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 /// The flags that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";
 const WRITES_AVOID_FAULTS: &str = "writes-avoid-faults";
 const READ_COST: &str = "read-cost";
 
+static PROGRAM: OnceLock<String> = OnceLock::new();
+
 /// This program as the first word of a command: `splitbrain`, or a program that extends it.
 #[must_use]
 pub fn program() -> String {
-    quoted(&program_name())
+    quoted(program_name())
 }
 
-/// The file name of this program.
-pub(super) fn program_name() -> String {
-    let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
-    let name = program.file_name().unwrap_or_default();
-    name.to_string_lossy().into_owned()
+/// Sets the name of this program in the commands that it prints.
+pub fn set_program_name(name: String) {
+    PROGRAM.get_or_init(|| name);
+}
+
+pub(super) fn program_name() -> &'static str {
+    PROGRAM.get().map_or("splitbrain", String::as_str)
 }
 
 /// The command that repeats the run in `directory`.

@@ -104,15 +104,14 @@ enum Seed {
 /// # Errors
 /// [`Failure::Usage`], which names the file, if it cannot be read, is no schedule, or contradicts itself, the cluster
 /// or the time limit.
-pub fn read(path: &Path, nodes: (usize, u16), time_limit: Span, run_seed: u64) -> Result<Schedule> {
-    read_with_names(
-        path,
-        &NodeNames::default(),
-        nodes,
-        time_limit,
-        run_seed,
-        &FaultKind::ALL,
-    )
+pub fn read(
+    path: &Path,
+    nodes: (usize, u16),
+    time_limit: Span,
+    run_seed: u64,
+    kinds: &[FaultKind],
+) -> Result<Schedule> {
+    read_with_names(path, &NodeNames::default(), nodes, time_limit, run_seed, kinds)
 }
 
 /// The same for a schedule that may also name groups and containers.
@@ -338,7 +337,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("faults.toml");
         fs::write(&path, text).unwrap();
-        read(&path, (5, 1), Span::seconds(30), 7)
+        read(&path, (5, 1), Span::seconds(30), 7, &FaultKind::ALL)
     }
 
     fn fault(more: &str) -> String {
@@ -413,7 +412,10 @@ mod tests {
         let cases = [
             ("", "it has no [[fault]]"),
             ("[[fault]]", "missing field `kind`"),
-            ("[[fault]]\nkind = \"earthquake\"", "unknown fault `earthquake`"),
+            (
+                "[[fault]]\nkind = \"earthquake\"\nvariant = \"one\"\nstart = \"1s\"\nstop = \"2s\"",
+                "unknown fault `earthquake`",
+            ),
             ("fault", "line 1, column"),
             (&*fault("node = \"n1\""), "unknown field `node`"),
             (&*fault("").replace("one", "onee"), "did you mean `one`?"),

@@ -160,7 +160,7 @@ mod tests {
         for (options, is_paced) in [
             ("", true),
             ("--time-limit 5m", true),
-            ("--time-limit 30s", false),
+            ("--time-limit 5s", true),
             ("--timing scheduled", false),
             ("--fault-time 1s", false),
             ("--fault-gap 1s", false),

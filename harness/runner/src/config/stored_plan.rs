@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::{fmt, fs};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
 use splitbrain_nemesis::schedule::{FaultKind, FaultName};
 use splitbrain_reports::migrate;
 use splitbrain_systems::{SystemSpec, catalog_spec};
 
+use super::options::Options;
 use super::plan::{FaultPlan, Parts, Plan, with_program_hint};
 use super::registry::Registry;
 use crate::failure::{Failure, Result};
@@ -30,6 +32,45 @@ pub(super) mod arguments {
     pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Options, D::Error> {
         Options::from_stored(&Vec::deserialize(input)?).map_err(de::Error::custom)
     }
+}
+
+/// What `test.json` has: the plan, and the options that it uses as they were given.
+#[derive(Serialize)]
+struct Written<'a> {
+    #[serde(flatten)]
+    parts: &'a Parts,
+    #[serde(flatten)]
+    given: Map<String, Value>,
+}
+
+fn given(options: &Options) -> Map<String, Value> {
+    let always = [
+        ("move_every", json!(options.move_every)),
+        ("fault_time", json!(options.fault_time)),
+        ("fault_gap", json!(options.fault_gap)),
+        ("timing", json!(options.timing.unwrap_or_default())),
+        ("schedule_file", json!(options.schedule)),
+    ];
+    let if_set = [
+        ("availability", json!(options.availability)),
+        ("flood_rate", json!(options.flood_rate)),
+        ("writes_avoid_faults", json!(options.writes_avoid_faults)),
+        ("latency", json!(options.latency)),
+        ("read_cost", json!(options.read_cost)),
+        ("failover_time", json!(options.failover_time)),
+        ("recovery_time", json!(options.recovery_time)),
+        (
+            "stop_on_violation",
+            json!(options.stop_on_violation.filter(|it| *it)),
+        ),
+        ("fault_weights", json!(options.fault_weights)),
+        ("fault_overlap", json!(options.fault_overlap)),
+        ("control", json!(options.control)),
+    ];
+    let all = always
+        .into_iter()
+        .chain(if_set.into_iter().filter(|(_, value)| !value.is_null()));
+    all.map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 impl StoredFaults {
@@ -62,7 +103,7 @@ impl Plan {
             |error: &serde_json::Error| fail(format!(":{}:{}", error.line(), error.column()), error);
         let text = fs::read_to_string(path).map_err(|error| fail(String::new(), &error))?;
         not_newer(path, &text)?;
-        let mut stored: serde_json::Value = serde_json::from_str(&text).map_err(|error| fail_at(&error))?;
+        let mut stored: Value = serde_json::from_str(&text).map_err(|error| fail_at(&error))?;
         migrate::test(&mut stored, |system| {
             let spec = catalog_spec(system)?.ok().filter(SystemSpec::has_server)?;
             serde_json::to_value(spec).ok()
@@ -87,7 +128,13 @@ impl Plan {
     /// Never: all fields can be written as JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
-        serde_json::to_string_pretty(&*self.masked()).expect("a test is plain data") + "\n"
+        let parts = &*self.masked();
+        serde_json::to_string_pretty(&Written {
+            parts,
+            given: given(&parts.options),
+        })
+        .expect("a test is plain data")
+            + "\n"
     }
 }
 

@@ -95,7 +95,7 @@ pub(crate) fn start_error(plan: &Plan, exits: &[&EndedNode]) -> Option<String> {
 /// container are not those of the host.
 fn missing(plan: &Plan, output: &[&String]) -> Option<PathBuf> {
     const ERRORS: [&str; 4] = ["no such file", "not found", "cannot find", "unable to access"];
-    let spec = Some(plan.spec()).filter(|spec| !spec.has_containers())?;
+    let spec = Some(plan.spec()).filter(|spec| spec.has_file() && !spec.has_containers())?;
     let commands = spec.processes.iter().map(|it| &it.command).chain([&spec.command]);
     let words = commands
         .flatten()

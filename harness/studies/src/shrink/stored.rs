@@ -142,6 +142,7 @@ fn as_played(folder: &RunDirectory, test: &Plan) -> Result<Schedule> {
         (test.cluster.nodes.len(), test.first_node()),
         test.load.time_limit,
         test.seed,
+        &test.registry().fault_kinds(),
     );
     let schedule = read.map_err(|failure| Failure::Input(failure.to_string()))?;
     if schedule.events.len() != test.faults.schedule.events.len() {

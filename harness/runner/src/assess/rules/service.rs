@@ -203,7 +203,7 @@ impl Unserved {
 /// For an operation that a node has never served: which nodes do, and how to declare that.
 fn never_served(plan: &Plan, pending: &Pending) -> Option<String> {
     let nodes = plan.all_nodes();
-    let declaration = match Some(plan.spec()).filter(|_| plan.maelstrom().is_none()) {
+    let declaration = match Some(plan.spec()).filter(|it| it.has_file() && plan.maelstrom().is_none()) {
         None => "",
         Some(_) if pending.has_role => "; if that is intended, set `standbys = true` in the system file",
         Some(_) => {

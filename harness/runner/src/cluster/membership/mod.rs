@@ -46,7 +46,7 @@ impl Context {
     }
 
     fn requests(&self) -> Option<Requests> {
-        Some(Requests {
+        self.system.spec().has_file().then(|| Requests {
             cluster: Arc::clone(&self.cluster),
             spec: self.system.spec().clone(),
             clock: self.clock,

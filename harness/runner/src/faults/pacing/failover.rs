@@ -13,6 +13,7 @@ use crate::config::time_scale::{Failover, LONG_FAULT, TimeScale, half_of};
 use crate::faults::failovers::Succession;
 use crate::recording::Event;
 use crate::units::Span;
+use std::collections::BTreeSet;
 
 /// How many faults are held without a failover before the run gives up.
 const ATTEMPTS: u32 = 2;
@@ -31,8 +32,8 @@ pub(super) struct FailoverWaits {
     timeouts: u32,
     /// Whether the wait `FirstFailover` has seen its failover.
     has_failed_over: bool,
-    /// The last fault whose wait has ended.
-    released: Option<u32>,
+    /// The faults whose wait has ended.
+    released: BTreeSet<u32>,
     /// How long the next fault waits in any case.
     pub(super) settle: Duration,
 }
@@ -43,7 +44,7 @@ impl FailoverWaits {
             takeover: scale.failover_time,
             timeouts: 0,
             has_failed_over: false,
-            released: None,
+            released: BTreeSet::new(),
             settle: Duration::ZERO,
         }
     }
@@ -67,15 +68,19 @@ fn is_silent(fault: &ScheduledFault) -> bool {
 impl Pacer {
     /// Evaluates the wait of a fault, unless it has ended.
     fn once(&mut self, held: Held<'_>, awaits: impl FnOnce(&mut Self) -> bool) -> bool {
-        let waits = self.failover.released != Some(held.event.id) && awaits(self);
+        let waits = !self.failover.released.contains(&held.event.id) && awaits(self);
         if !waits {
-            self.failover.released = Some(held.event.id);
+            self.failover.released.insert(held.event.id);
         }
         waits
     }
 
     /// The wait `Takeover`. Also if the node had no special role, the fault outlasts the time that a takeover takes.
     pub(super) fn awaits_takeover(&mut self, held: Held<'_>, cluster: &impl Observer) -> bool {
+        // A fault that began during this one has awaited the same takeover.
+        if self.failover.released.last() > Some(&held.event.id) {
+            return false;
+        }
         // A shortened fault still outlasts the default operation timeout.
         let (age, after) = (
             age(held, cluster),

@@ -183,7 +183,7 @@ fn fixed_times_are_stretched_after_a_slow_failover() {
 
 #[test]
 fn given_fault_times_wait_for_nothing() {
-    let run = execute("--nemesis partition,kill --fault-time 1s", None, None);
+    let run = execute("--nemesis kill:primaries --fault-time 1s", None, None);
     let events = run.planned.faults.schedule.events.iter();
     assert_eq!(
         Vec::from_iter(events.map(|it| (it.start_ms, it.stop_ms))),

@@ -1,6 +1,7 @@
 use clap::Parser;
 
 use super::*;
+use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_runner::config::registry::Registry;
 
 #[derive(Parser)]
@@ -56,7 +57,8 @@ fn the_schedule_depends_on_seed_size_and_faults_alone() {
     );
     assert_ne!(of_all, schedules("--systems raft --time-limit 40s"));
     let without_failovers = schedules("--systems ../../examples/quorum/system.toml");
-    assert_eq!(of_all[0].events, without_failovers[0].events);
+    let faults = |schedule: &Schedule| schedule.clone().without_waits().events;
+    assert_eq!(faults(&of_all[0]), faults(&without_failovers[0]));
 }
 
 #[test]
@@ -136,8 +138,11 @@ fn unlike_systems_meet_the_same_faults_with_as_many_clients() {
     assert_eq!(names, ["raft-5n", "zab-5n", "zab-5n-1o"]);
     let [raft, zab, observed] = [0, 1, 2].map(|at| &plan.runs[at].test);
     assert_eq!(
-        (&raft.faults.schedule, raft.load.concurrency),
-        (&zab.faults.schedule, zab.load.concurrency)
+        (
+            raft.faults.schedule.clone().without_waits(),
+            raft.load.concurrency
+        ),
+        (zab.faults.schedule.clone().without_waits(), zab.load.concurrency)
     );
     assert_eq!(&raft.faults.schedule, &observed.faults.schedule);
     // Each pair of node and read mode has as many clients that only read as others.
