@@ -65,6 +65,14 @@ pub(crate) fn assert_result(workload: &str, defect: &str, results: &RunResults, 
 
 pub(crate) struct Workspace(TempDir);
 
+impl Drop for Workspace {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            crate::reassess::assert_reproducible(env!("CARGO_BIN_EXE_tester"), self.0.path());
+        }
+    }
+}
+
 impl Workspace {
     pub(crate) fn new() -> Self {
         let workspace = Self(tempfile::tempdir().unwrap());

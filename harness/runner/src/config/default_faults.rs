@@ -125,7 +125,7 @@ fn applies(kind: FaultKind, system: &TestedSystem, plan: &Plan, options: &[Strin
         FaultKind::Traitor => (system.properties().byzantine_nodes_max)(voters) > 0,
         FaultKind::Membership => match system.properties().membership {
             MembershipChanges::Observers => plan.cluster.observers > 0,
-            _ => plan.cluster.observers == 0 || !system.spec().has_file(),
+            _ => plan.cluster.observers == 0 || !system.spec().supervises_members(),
         },
         // The run would have to skip the read modes that rely on clocks.
         _ if system.read_modes().iter().any(|mode| mode.trusts_clocks) => {

@@ -10,7 +10,7 @@ use splitbrain_systems::TestedSystem;
 
 pub(super) fn check(system: &TestedSystem, schedule: &Schedule, voters: u16, observers: u16) -> Result<()> {
     let (spares, nodes, name) = (schedule.spares(), usize::from(voters + observers), system.name());
-    let is_file = system.spec().has_file();
+    let is_supervised = system.spec().supervises_members();
     let events = schedule.events.iter();
     let changes = events.filter(|event| event.variant.kind() == FaultKind::Membership);
     let voter = changes
@@ -21,16 +21,16 @@ pub(super) fn check(system: &TestedSystem, schedule: &Schedule, voters: u16, obs
         _ if nodes + spares > usize::from(NODES_MAX) => format!(
             "the fault membership adds a spare node to a cluster of {nodes}; at most {NODES_MAX} are supported in total"
         ),
-        (MembershipChanges::Nobody(reason), _) if is_file => {
+        (MembershipChanges::Nobody(reason), _) if system.spec().has_file() => {
             format!("the fault membership is impossible with {name}: {reason}; add one, or omit the fault")
         }
         (MembershipChanges::Nobody(reason), _) => {
             format!("the fault membership is impossible with {name}: {reason}; omit the fault")
         }
-        (MembershipChanges::Voters, _) if is_file && observers > 0 => {
+        (MembershipChanges::Voters, _) if is_supervised && observers > 0 => {
             format!("the fault membership changes the voters of {name}, and cannot have observers; omit --observers")
         }
-        (MembershipChanges::Voters, _) if is_file && schedule.kinds().contains(&FaultKind::CorruptFile) => {
+        (MembershipChanges::Voters, _) if is_supervised && schedule.kinds().contains(&FaultKind::CorruptFile) => {
             "membership erases the disks of nodes, which with corrupt-file could destroy a quorum; omit one of the faults"
                 .to_owned()
         }

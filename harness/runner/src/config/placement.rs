@@ -43,7 +43,7 @@ impl Plan {
 
     /// Whether it has a spare node that runs no server until it joins.
     pub(super) fn has_idle_spare(&self) -> bool {
-        self.faults.schedule.spares() > 0 && self.spec().has_file()
+        self.faults.schedule.spares() > 0 && self.spec().supervises_members()
     }
 
     /// Whether it has such a node, and clients, but none of them uses that node.

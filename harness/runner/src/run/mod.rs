@@ -178,7 +178,7 @@ fn used(plan: &Plan) -> Result<Vec<PathBuf>> {
         );
         used.extend(own.package_directory());
     }
-    if system.spec().has_file() {
+    if system.spec().has_containers() {
         used.extend(container::host_paths(plan)?);
     }
     Ok(used)

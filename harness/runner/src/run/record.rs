@@ -115,7 +115,7 @@ pub(super) async fn record(
     let logs = capture_logs(directory, &cluster, clock)?;
     stage.client_errors = Some(logs.errors.clone());
     let packets = capture::begin(plan, clock);
-    let has_wrapper = !stage.system.spec().command.is_empty() && plan.maelstrom().is_none();
+    let has_wrapper = plan.spec().may_have_wrapper();
     let watcher = has_wrapper.then(|| cluster.watch_closely()).transpose()?;
     let plan = stage.execute().await;
     drop(watcher);

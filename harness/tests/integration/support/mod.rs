@@ -131,7 +131,7 @@ pub struct Workspace(pub TempDir);
 impl Drop for Workspace {
     fn drop(&mut self) {
         if !thread::panicking() {
-            reassess::assert_reproducible(self.0.path());
+            reassess::assert_reproducible(env!("CARGO_BIN_EXE_splitbrain"), self.0.path());
         }
     }
 }

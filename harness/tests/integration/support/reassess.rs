@@ -3,9 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use splitbrain_reports::results::RunResults;
-
-use super::{finish, start};
+use splitbrain::results::RunResults;
+use std::process::Command;
 
 /// The files that `report` derives from the others.
 const DERIVED: [&str; 6] = [
@@ -19,8 +18,8 @@ const DERIVED: [&str; 6] = [
 /// Hunts and campaigns make many similar runs.
 const RUNS_MAX: usize = 2;
 
-/// Deletes the derived files of the first runs below `directory`, and asserts that `report` recreates their assessments.
-pub fn assert_reproducible(directory: &Path) {
+/// Deletes the derived files of the first runs below `directory`, and asserts that `program report` recreates their assessments.
+pub(crate) fn assert_reproducible(program: &str, directory: &Path) {
     for run in runs(directory).iter().take(RUNS_MAX) {
         let results =
             || RunResults::from_json(&fs::read_to_string(run.join("results.json")).unwrap()).unwrap();
@@ -37,7 +36,12 @@ pub fn assert_reproducible(directory: &Path) {
         for name in DERIVED {
             let _ = fs::remove_file(run.join(name));
         }
-        finish(start(&["report", run.to_str().unwrap()]), 0);
+        let output = Command::new(program).arg("report").arg(run).output().unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         let again = results();
         assert_eq!(
             (again.verdict, again.assessment),

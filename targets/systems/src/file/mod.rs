@@ -293,6 +293,18 @@ impl SystemSpec {
         }
     }
 
+    /// Whether its nodes join and leave through their supervisors, one at a time, instead of by one request to the leader.
+    #[must_use]
+    pub fn supervises_members(&self) -> bool {
+        self.membership.is_some()
+    }
+
+    /// Whether the command of a node may be a wrapper, whose server crashes unnoticed unless its descendants are watched.
+    #[must_use]
+    pub fn may_have_wrapper(&self) -> bool {
+        !self.command.is_empty() && self.as_maelstrom().is_none()
+    }
+
     /// Whether a file describes the system, its own or one of the catalog, so that users can change its keys.
     #[must_use]
     pub fn has_file(&self) -> bool {

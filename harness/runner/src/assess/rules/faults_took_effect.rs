@@ -86,7 +86,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
             .any(|fault| fault.kind == FaultKind::CorruptFile.name())
         {
             "these variants of corrupt-file need a node that exits if its largest file is corrupted; otherwise name the files, as in corrupt-file:minority-bit-flip:*.wal".to_owned()
-        } else if run.plan.spec().has_file()
+        } else if run.plan.spec().supervises_members()
             && (unverified.clone()).any(|fault| fault.kind == FaultKind::Membership.name())
         {
             "check [membership] against the run's membership.log; if the change was only slow, raise `start-timeout`"

@@ -20,6 +20,7 @@ use crate::cluster::readiness::Timing;
 use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::fetch::image::{self, Image};
+use std::sync::Arc;
 
 /// The data directories of containers that need no fault-injecting disk, in the sandbox's own `/run`.
 pub(in crate::cluster) const DATA: &str = "/run/data";
@@ -38,7 +39,7 @@ fn sample(plan: &Plan) -> Result<Vec<NodePlan>> {
     plan.at_sample_site(|site| Ok(render(file, plan, Site { data, ..site })?.nodes))
 }
 
-fn image_of(node: &NodePlan, container: &Container) -> Result<&'static Image> {
+fn image_of(node: &NodePlan, container: &Container) -> Result<Arc<Image>> {
     image::get(&container.image, &container.build, &node.dir)
 }
 

@@ -46,7 +46,7 @@ impl Context {
     }
 
     fn requests(&self) -> Option<Requests> {
-        self.system.spec().has_file().then(|| Requests {
+        self.system.spec().supervises_members().then(|| Requests {
             cluster: Arc::clone(&self.cluster),
             spec: self.system.spec().clone(),
             clock: self.clock,

@@ -340,9 +340,7 @@ impl Builder<'_> {
             )
             .forwarding_termination(rendered.is_some_and(|rendered| rendered.container.is_some()))
             // The host of a Maelstrom program reports its exit, and watching many nodes would slow them down.
-            .watching_descendants(
-                self.system.spec().has_file() && !is_supervised && plan.maelstrom().is_none(),
-            );
+            .watching_descendants(self.system.spec().may_have_wrapper());
         let is_skewed = node.0 <= self.count
             && plan
                 .faults

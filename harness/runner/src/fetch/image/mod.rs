@@ -16,7 +16,7 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
@@ -79,7 +79,7 @@ pub(crate) fn cache() -> PathBuf {
 }
 
 /// The images that this process has resolved, each with its reference and the directory that it is relative to.
-static RESOLVED: Mutex<Vec<(String, PathBuf, &'static Image)>> = Mutex::new(Vec::new());
+static RESOLVED: Mutex<Vec<(String, PathBuf, Arc<Image>)>> = Mutex::new(Vec::new());
 
 /// The same with the ID of each image, for [`restore`] in a process that continues this run.
 pub(crate) type Resolved = Vec<(String, PathBuf, String)>;
@@ -93,9 +93,8 @@ pub(crate) fn resolved() -> Resolved {
 }
 
 pub(crate) fn restore(images: Resolved) {
-    let open = |(reference, dir, id): (String, PathBuf, String)| {
-        Some((reference, dir, &*Box::leak(Box::new(Image::open(&id)?))))
-    };
+    let open =
+        |(reference, dir, id): (String, PathBuf, String)| Some((reference, dir, Arc::new(Image::open(&id)?)));
     RESOLVED
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
@@ -104,10 +103,10 @@ pub(crate) fn restore(images: Resolved) {
 
 /// The image that `reference` names, from the cache if possible. Paths are relative to `dir`. `build` is the command that builds
 /// it, if any. A process resolves each reference once, so a run needs no engine inside its sandbox.
-pub(crate) fn get(reference: &str, build: &str, dir: &Path) -> Result<&'static Image> {
+pub(crate) fn get(reference: &str, build: &str, dir: &Path) -> Result<Arc<Image>> {
     let mut resolved = RESOLVED.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some((.., image)) = resolved.iter().find(|it| it.0 == reference && it.1 == dir) {
-        return Ok(image);
+        return Ok(Arc::clone(image));
     }
     let image = match local_path(reference) {
         Some((path, tag)) => {
@@ -119,11 +118,11 @@ pub(crate) fn get(reference: &str, build: &str, dir: &Path) -> Result<&'static I
         }
         None => from_name(reference, build),
     };
-    let image = Box::leak(Box::new(image.map_err(|failure| match failure {
+    let image = Arc::new(image.map_err(|failure| match failure {
         Failure::Input(problem) => Failure::Input(format!("cannot use the image {reference}: {problem}")),
         other => other,
-    })?));
-    resolved.push((reference.to_owned(), dir.to_owned(), image));
+    })?);
+    resolved.push((reference.to_owned(), dir.to_owned(), Arc::clone(&image)));
     Ok(image)
 }
 
