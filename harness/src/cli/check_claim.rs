@@ -50,7 +50,7 @@ impl<'a> Run<'a> {
         if claim.guarantee.is_some() || args.witness.is_wanted() || !is_ours() {
             return Ok(None);
         }
-        let test = Plan::read(&path, registry)?;
+        let test = splitbrain_runner::read_plan(&RunDirectory::open(directory)?, registry)?;
         // For registers, these options only restate what the history says.
         let is_overridden = (claim.model.is_some() || claim.initial.is_some()) && test.ops().is_some();
         if is_overridden || test.read_modes.is_empty() {

@@ -53,6 +53,8 @@ impl<'a> Step<'a> {
 pub enum Hold {
     /// Postpone it.
     Keep,
+    /// Postpone it, and the ends of all other faults too.
+    Pause,
     /// Take it, and postpone the rest of the schedule by as much.
     Release,
     /// Heal the active faults, and drop those that have not started.
@@ -91,11 +93,13 @@ impl Conductor<'_> {
                     part.is_some_and(|part| part.fault.is_idle(self.arena).unwrap_or(false))
                 },
             });
-            if decision != Hold::Keep {
+            if matches!(decision, Hold::Release | Hold::Abandon) {
                 self.origin_ns += now_ns - began_ns;
                 return Ok(decision);
             }
-            for other in (0..self.parts.len()).filter(|other| !is_start && *other != index) {
+            for other in
+                (0..self.parts.len()).filter(|other| decision == Hold::Keep && !is_start && *other != index)
+            {
                 let is_due = self.time_ns(self.parts[other].event.stop_ms) <= now_ns
                     && self.parts[other].nodes != self.parts[index].nodes;
                 let part = &mut self.parts[other];

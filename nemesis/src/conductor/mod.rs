@@ -131,7 +131,7 @@ pub enum ConductError {
 /// Executes `schedule`, whose times count from `origin_ns` on `clock` (nanoseconds, monotonic). Blocks until the last
 /// fault is healed, or until shortly after `stop` is requested. Events go to `sink` as they happen.
 ///
-/// It calls `hold` before it starts or heals a fault, and again for as long as that returns [`Hold::Keep`].
+/// It calls `hold` before it starts or heals a fault, and again for as long as that postpones the step.
 ///
 /// # Errors
 /// If a step of a fault fails, or if a fault is not healed at the end. An unconfirmed fault is not an error.
@@ -315,7 +315,7 @@ impl<'a> Conductor<'a> {
             // A trigger has already started its fault.
             if matches!(action, Action::Stop) || event.at.is_none() {
                 match self.hold((action, index), hold)? {
-                    Hold::Keep => return Ok(true),
+                    Hold::Keep | Hold::Pause => return Ok(true),
                     Hold::Release => {}
                     Hold::Abandon => return self.abandon(),
                 }

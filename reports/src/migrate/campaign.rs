@@ -56,17 +56,20 @@ fn reproducer(json: &mut Value) {
     set_default(json, "has-short-episodes", true.into());
 }
 
-/// Up to release 0.2.0, a time limit below a minute selected fixed times.
+/// Up to release 0.2.0, a time limit below twice the length of the episodes selected fixed times. That is nearly always more
+/// than a minute, and the arguments do not show by how much.
 fn had_fixed_times(arguments: &[String]) -> bool {
     let value = |prefix: &str| arguments.iter().find_map(|word| word.strip_prefix(prefix));
-    // A limit of whole minutes is written with the unit `m`.
-    let seconds = |limit: &str| match limit.strip_suffix("ms") {
-        Some(ms) => ms.parse::<f64>().ok().map(|ms| ms / 1e3),
-        None => limit.strip_suffix('s')?.parse().ok(),
+    let seconds = |limit: &str| {
+        let (number, unit) = limit.split_at(limit.find(char::is_alphabetic)?);
+        let (_, seconds) = [("ms", 1e-3), ("s", 1.0), ("m", 60.0)]
+            .into_iter()
+            .find(|(name, _)| *name == unit)?;
+        Some(number.parse::<f64>().ok()? * seconds)
     };
     let is_short = value("--time-limit=")
         .and_then(seconds)
-        .is_some_and(|seconds| seconds < 60.0);
+        .is_some_and(|seconds| seconds <= 60.0);
     is_short && value("--nemesis=").is_some() && value("--timing=").or(value("--fault-")).is_none()
 }
 
@@ -84,6 +87,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_short_reproducer_of_the_last_release_keeps_its_fixed_times() {
+        let defaults = |limit: &str, is_current: bool| {
+            let arguments = json!(["--nemesis=kill", format!("--time-limit={limit}")]);
+            let mut stored = json!({"arguments": arguments, "has-current-defaults": true, "has-short-episodes": is_current});
+            reproducer(&mut stored);
+            stored["defaults"].take()
+        };
+        for limit in ["4500ms", "30s", "1m"] {
+            assert_eq!(defaults(limit, false), json!([FIXED_TIMES]));
+            assert_eq!(defaults(limit, true), json!([]));
+        }
+        assert_eq!(defaults("5m", false), json!([]));
+    }
 
     #[test]
     fn bugs_get_current_states_and_options() {

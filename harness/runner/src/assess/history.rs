@@ -88,7 +88,7 @@ pub(super) fn count_events(plan: &Plan, directory: &RunDirectory) -> u64 {
     lines.saturating_sub(plan.workload().is_ok_and(|it| it.ops.is_none()).into())
 }
 
-/// Checks the history with the model program of `test`. It is `None` if the history is empty or unreadable, which [`examine`] reports.
+/// Checks the history with the model program of `plan`. It is `None` if the history is empty or unreadable, which [`examine`] reports.
 pub(crate) fn check_with_program(plan: &Plan, directory: &RunDirectory, facts: &Facts) -> Option<ModelCheck> {
     let run = RunHistory::read(plan, &directory.history()).ok()?;
     let checked = (!run.history.ops.is_empty()).then(|| check_claims(plan, &run, &limits(plan, facts)))?;

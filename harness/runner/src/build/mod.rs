@@ -94,10 +94,11 @@ fn add_system(code: &mut Code, plan: &Plan) -> Result<()> {
             .filter(|spec| spec.path().is_some())
             .map(|spec| &*spec.folder),
     );
-    let Some(spec) = Some(system.spec()).filter(|spec| !spec.processes.is_empty()) else {
+    let spec = system.spec();
+    if spec.processes.is_empty() {
         code.add_process(&node_task(system, plan, &options));
         return Ok(());
-    };
+    }
     let site = Site {
         data: &|_| NO_DATA.into(),
         ..Site::sample(spec.default_nodes(), &options, prefix.as_deref())

@@ -38,7 +38,7 @@ impl Checked {
     }
 }
 
-/// What is known about a run of `test` that has ended.
+/// What is known about a run of `plan` that has ended.
 ///
 /// # Errors
 /// If its system is unknown.
@@ -72,7 +72,7 @@ pub fn groups<'a>(
     joint.into_iter().chain(single).collect()
 }
 
-/// Checks every read mode of `test` against its claim. A group of modes is checked together first, because what holds for all reads
+/// Checks every read mode of `plan` against its claim. A group of modes is checked together first, because what holds for all reads
 /// holds for those of each mode. Only if that fails is each checked alone.
 ///
 /// # Errors

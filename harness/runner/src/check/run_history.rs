@@ -58,7 +58,7 @@ pub(super) struct Omitted {
 }
 
 impl<'a> RunHistory<'a> {
-    /// Reads the history of a run of `test`, which may have been compressed.
+    /// Reads the history of a run of `plan`, which may have been compressed.
     ///
     /// # Errors
     /// If the file cannot be read or parsed.
@@ -85,7 +85,7 @@ impl<'a> RunHistory<'a> {
         }
     }
 
-    /// Operations with JSON values, from a run of `test`.
+    /// Operations with JSON values, from a run of `plan`.
     #[must_use]
     pub fn of_run(imported: Cow<'a, Imported>, plan: &Plan, ops: &'static Ops, file: &Path) -> Self {
         let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, plan)).collect();

@@ -72,7 +72,7 @@ pub fn unpromised(system: &TestedSystem, liars: usize, voters: usize) -> Option<
     })
 }
 
-/// The same of a run of this test, by whom its schedule lets lie.
+/// The same of a run of this plan, by whom its schedule lets lie.
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if nobody knows its system.

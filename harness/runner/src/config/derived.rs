@@ -92,10 +92,16 @@ impl Plan {
             plan.draft().delay(&delays);
         }
         if let Some(tail) = tail {
-            let Parts { load, faults, .. } = plan.draft();
+            let Parts {
+                load,
+                faults,
+                options,
+                ..
+            } = plan.draft();
             load.time_limit = load
                 .time_limit
                 .min(Span::millis(faults.schedule.end_ms() + tail.as_millis()));
+            options.time_limit = options.time_limit.map(|_| load.time_limit);
         }
         Ok(plan)
     }

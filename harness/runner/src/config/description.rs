@@ -1,4 +1,4 @@
-//! A test in words, for commands and reports.
+//! A plan in words, for commands and reports.
 
 use splitbrain_nemesis::schedule::Request;
 

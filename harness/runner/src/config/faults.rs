@@ -154,7 +154,7 @@ fn check_triggers(plan: &Plan, system: &TestedSystem) -> Result<()> {
     }
 }
 
-/// The schedule that the seed of a stored test generates now. An earlier version may have generated another.
+/// The schedule that the seed of a stored plan generates now. An earlier version may have generated another.
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if the options allow no schedule.
@@ -174,7 +174,7 @@ pub(crate) struct Generated {
     pub time_limit: Span,
 }
 
-/// Generates the faults of `test` for a system of this time scale, and for the `traffic` between its groups if that is known.
+/// Generates the faults of `plan` for a system of this time scale, and for the `traffic` between its groups if that is known.
 pub(crate) fn generate(plan: &Plan, scale: &TimeScale, traffic: Option<&Traffic>) -> Result<Generated> {
     let Generated { schedule, time_limit } = match plan.faults.is_paced {
         true => super::sequence::generate(plan, scale, traffic)?,
@@ -288,7 +288,7 @@ fn long_fault_ms(plan: &Plan, scale: &TimeScale, limit_ms: u64) -> Result<u64> {
     )
 }
 
-/// Whether the schedule that is generated for `test` has a long fault, and so differs from that of other systems.
+/// Whether the schedule that is generated for `plan` has a long fault, and so differs from that of other systems.
 ///
 /// # Errors
 /// As [`TimeScale::of`].

@@ -1,4 +1,4 @@
-//! The groups of a test's cluster, and the checks of the scopes and triggers that name them.
+//! The groups of a plan's cluster, and the checks of the scopes and triggers that name them.
 
 use std::collections::BTreeSet;
 
@@ -149,9 +149,10 @@ impl Plan {
 
     /// The plans of its groups for a cluster that never starts.
     pub(crate) fn sample_groups(&self) -> Result<Vec<GroupPlan>> {
-        let Some(spec) = Some(self.spec()).filter(|spec| !spec.processes.is_empty()) else {
+        let spec = self.spec();
+        if spec.processes.is_empty() {
             return Ok(Vec::new());
-        };
+        }
         let (options, prefix) = (Vec::from_iter(self.settings.clone()), spec.package_directory());
         let site = Site::sample(self.layout().voters as u16, &options, prefix.as_deref());
         let plans = spec.group_plans(&site, false);
@@ -217,7 +218,7 @@ fn invalid_group(spec: &SystemSpec, name: &str, error: &dyn std::fmt::Display) -
     Failure::Usage(spec.explain(&SettingError::at(&["group"], message)))
 }
 
-/// The scoped and other variants that a test requests by name, each with its scope.
+/// The scoped and other variants that a plan requests by name, each with its scope.
 ///
 /// # Errors
 /// [`Failure::Usage`] if one is impossible in its scope.

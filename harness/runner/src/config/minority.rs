@@ -12,7 +12,7 @@ use crate::workload::mix_seed;
 
 /// The number of replicas that the driver creates, if there are more voters than that.
 pub(crate) fn partial_replicas(plan: &Plan) -> Option<usize> {
-    // Most drivers have no such setting, and need no plan for the options of this test.
+    // Most drivers have no such setting, and need not be configured with the options of this plan.
     plan.system().ok()?.properties().driver.replicas()?;
     let (file, driver) = (plan.spec(), plan.system().ok()?.plain_driver());
     let rendered = plan.at_sample_site(|site| file.plan(driver, &site, 0, 0)).ok()?;
@@ -21,7 +21,7 @@ pub(crate) fn partial_replicas(plan: &Plan) -> Option<usize> {
 }
 
 /// The nodes whose files may be corrupted: those that the schedule names, or else one voter that the seed selects. It is empty
-/// if the test has no such fault.
+/// if the plan has no such fault.
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if they would not be a minority, or a file pattern is invalid.

@@ -20,7 +20,7 @@ pub(super) struct NodeNames {
 }
 
 impl NodeNames {
-    /// The names in the cluster of a test. Errors in the containers of its file are reported elsewhere.
+    /// The names in the cluster of a plan. Errors in the containers of its file are reported elsewhere.
     pub(super) fn of(plan: &Plan) -> Result<Self, Failure> {
         let with_faults = plan.cluster.nodes.len();
         let rendered = || {

@@ -507,7 +507,7 @@ impl Options {
         toml::from_str(&text).map_err(|error| fail(&error))
     }
 
-    /// The options in a command line of `run`, as a test keeps its own: none of its words holds a space.
+    /// The options in a command line of `run`, as a plan keeps its own: none of its words holds a space.
     ///
     /// # Errors
     /// If it is none, with what clap says of it.

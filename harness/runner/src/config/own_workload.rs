@@ -28,13 +28,14 @@ impl Plan {
         })
     }
 
-    /// The same test, with the program of its workload if it has one. This executes the program, so it is only for a run
+    /// The same plan, with the program of its workload if it has one. This executes the program, so it is only for a run
     /// that is about to start.
     pub(crate) fn with_program(&self) -> Result<Self> {
         let mut plan = self.clone();
-        let Some(file) = Some(self.spec()).filter(|_| self.has_own_workload()) else {
+        let file = self.spec();
+        if !self.has_own_workload() {
             return Ok(plan);
-        };
+        }
         let driver = self.system()?.plain_driver();
         let rendered = self.at_sample_site(|site| file.plan(driver, &site, 0, 0));
         let task = rendered.and_then(|rendered| file.workload_task(&rendered.hosts.0[0]));

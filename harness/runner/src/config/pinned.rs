@@ -11,7 +11,7 @@ use crate::failure::Result;
 use crate::units::Concurrency;
 use crate::units::Timing;
 
-/// The options that give `test` again. A value that is always the default is omitted, so that equal runs have equal commands.
+/// The options that give `plan` again. A value that is always the default is omitted, so that equal runs have equal commands.
 pub(super) fn options(plan: &Plan) -> Result<Options> {
     let (given, load, secrets) = (plan.options.clone(), &plan.load, plan.secrets());
     let overridden = plan.read_modes.iter().find(|mode| mode.claim_overridden);

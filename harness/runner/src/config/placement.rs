@@ -1,4 +1,4 @@
-//! Which node and read mode each client of a test uses.
+//! Which node and read mode each client of a plan uses.
 
 use std::collections::BTreeSet;
 

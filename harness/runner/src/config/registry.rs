@@ -7,7 +7,7 @@ use splitbrain_checker::history::VersionScope;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_drivers::{DRIVERS, Driver};
 use splitbrain_nemesis::node::NodeSet;
-use splitbrain_nemesis::schedule::{CustomFault, FaultKind};
+use splitbrain_nemesis::schedule::{CustomFault, FaultKind, Name};
 use splitbrain_systems::{CATALOG, FileClient, System, TestedSystem, catalog_spec};
 
 use crate::workload::checker::Checker;
@@ -141,6 +141,12 @@ impl Registry {
                 return Err(format!(
                     "the system {name} needs at least one read mode and one workload; add them"
                 ));
+            }
+            for action in properties.actions {
+                action
+                    .name
+                    .parse::<Name>()
+                    .map_err(|error| format!("the system {name}: {error}"))?;
             }
             if let Some(Err(error)) = properties.versions.map(str::parse::<VersionScope>) {
                 return Err(format!("the system {name}: {error}"));

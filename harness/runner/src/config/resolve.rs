@@ -1,4 +1,4 @@
-//! Derives a test from its options: it resolves names, applies defaults and rejects contradictions.
+//! Derives a plan from its options: it resolves names, applies defaults and rejects contradictions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path;
@@ -32,7 +32,7 @@ use crate::utc::Utc;
 use crate::workload::{Mix, Spacing, Workload};
 use splitbrain_systems::TestedSystem;
 
-/// The test that the options describe.
+/// The plan that the options describe.
 ///
 /// # Errors
 /// [`Failure::Usage`], which names what is unknown or contradictory.
@@ -72,7 +72,7 @@ struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// The test with its nodes, and the settings that depend on no other.
+    /// The plan with its nodes, and the settings that depend on no other.
     fn initial_test(self) -> Result<Plan> {
         let (options, system, spec) = (self.options.clone(), self.system, self.system.spec());
         let observers = options.observers.unwrap_or(0);

@@ -29,11 +29,12 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// The settings, if the test has a suite.
+    /// The settings, if the plan has a suite.
     pub(crate) fn of(plan: &Plan) -> Result<Option<Self>> {
-        let Some(file) = Some(plan.spec()).filter(|file| file.has_suite()) else {
+        let file = plan.spec();
+        if !file.has_suite() {
             return Ok(None);
-        };
+        }
         let timeout = file.test_timeout.as_ref().map(|text| text.parse::<Span>());
         let timeout = timeout
             .transpose()

@@ -40,7 +40,7 @@ pub enum Failover {
     Expected,
 }
 
-/// What is known about the speed of the system in a test.
+/// What is known about the speed of the system in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeScale {
     /// Whether it fails over.
@@ -55,7 +55,7 @@ pub struct TimeScale {
 }
 
 impl TimeScale {
-    /// The time scale of `test`.
+    /// The time scale of `plan`.
     ///
     /// # Errors
     /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.

@@ -11,7 +11,7 @@ use super::resolve::system_options;
 use crate::failure::{Result, contradiction};
 use splitbrain_systems::TestedSystem;
 
-/// The test as it is on upgraded nodes, if it has an upgrade. `--upgrade-to` is a version, a system or an option.
+/// The plan as it is on upgraded nodes, if it has an upgrade. `--upgrade-to` is a version, a system or an option.
 ///
 /// # Errors
 /// [`Failure::Usage`](crate::failure::Failure::Usage) if that is unknown, or cannot replace the system in a running cluster.

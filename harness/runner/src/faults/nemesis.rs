@@ -183,7 +183,7 @@ impl Context {
                     .and_then(|wait| observed.awaited(wait, step.waited));
                 let mut state = journal.pacing();
                 (state.held, state.awaited) = (held_before + step.waited, awaited);
-                if decision != Hold::Keep {
+                if matches!(decision, Hold::Release | Hold::Abandon) {
                     held_before = state.held;
                 }
                 decision

@@ -11,7 +11,7 @@ use super::failovers::Succession;
 use super::group_holds::GroupHolds;
 use super::nemesis::Context;
 use super::pacing::{Observer, REPEAT_TIME, Serving};
-use crate::config::time_scale::{FAILOVER_WAIT, Failover};
+use crate::config::time_scale::Failover;
 use crate::recording::Pending;
 
 /// The cluster of a nemesis, as its clients and status requests show it.
@@ -53,8 +53,8 @@ impl Observer for Observed<'_> {
         }
     }
 
-    fn awaits_group(&self, held: Held<'_>) -> Option<bool> {
-        self.groups.awaits_successor(held, self.now_ns(), FAILOVER_WAIT)
+    fn awaits_group(&self, held: Held<'_>, limit: Duration) -> Option<bool> {
+        self.groups.awaits_successor(held, self.now_ns(), limit)
     }
 
     fn awaits_first_in_group(&self, held: Held<'_>, limit: Duration) -> bool {

@@ -94,7 +94,7 @@ impl Clients {
         starts.join_all().await;
     }
 
-    /// Starts all clients of `test`. Must be called within a runtime.
+    /// Starts all clients of `plan`. Must be called within a runtime.
     pub(crate) fn start(plan: &Plan, system: &TestedSystem, cluster: &Cluster, load: &Arc<Load>) -> Self {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();

@@ -55,7 +55,7 @@ pub(crate) struct Early {
 }
 
 impl Early {
-    /// Begins, if `test` asks for it. To be called before the first op is recorded.
+    /// Begins, if `plan` asks for it. To be called before the first op is recorded.
     ///
     /// # Errors
     /// [`Failure::Usage`](crate::failure::Failure::Usage) if a claim is no known model;

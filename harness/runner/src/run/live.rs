@@ -142,7 +142,7 @@ impl Ending<'_> {
 }
 
 impl Stage {
-    /// Executes the run, and returns the test as it was adapted to the system. Errors are recorded, because the history up to them is
+    /// Executes the run, and returns the plan as it was adapted to the system. Errors are recorded, because the history up to them is
     /// still checked.
     pub(super) async fn execute(mut self) -> Plan {
         let (journal, time_ns) = (Arc::clone(&self.journal), self.pen.clock().now_ns());
@@ -334,7 +334,7 @@ impl Stage {
         nemesis.map_err(|error| host("starting the nemesis", &error))
     }
 
-    /// Ends the early check and the faults, and adopts the test as the nemesis has adapted it.
+    /// Ends the early check and the faults, and adopts the plan as the nemesis has adapted it.
     async fn heal(&mut self, view: &View, nemesis: Nemesis, clocks: Option<ClockReader>) {
         let diverged = self.has_diverged(view).then(|| EarlyStop {
             what: "replicas have diverged".to_owned(),

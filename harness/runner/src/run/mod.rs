@@ -69,7 +69,7 @@ const PROXY_VARIABLES: [&str; 6] = [
     "no_proxy",
 ];
 
-/// Carries out `test` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
+/// Carries out `plan` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
 /// if there is one. Must be called before the program has started a thread.
 ///
 /// # Errors

@@ -34,7 +34,7 @@ use crate::{fetch, output};
 
 /// What the live step returns besides its record. No rule sees it.
 pub(super) struct Ended {
-    /// The test as it was adapted to the system, with the program of its workload.
+    /// The plan as it was adapted to the system, with the program of its workload.
     pub(super) plan: Plan,
     /// The packets between the nodes, if `--coverage` requested them.
     pub(super) packets: Option<io::Result<CapturedSegments>>,

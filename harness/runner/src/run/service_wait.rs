@@ -82,7 +82,7 @@ impl ServiceWait<'_> {
         }
     }
 
-    /// Returns only if the host is too slow for the test, which is decided before its first fault. The result is for how long.
+    /// Returns only if the host is too slow for the plan, which is decided before its first fault. The result is for how long.
     pub(super) async fn too_slow(&self, plan: &Plan) -> Duration {
         let mut suspected = None;
         // An accelerated run is repeated at a lower speed instead.

@@ -60,7 +60,7 @@ fn describe(record: &Record<'_>, shown: ShownLogs) -> Option<String> {
     ))
 }
 
-/// Shows the logs that `test` asks for while `work` runs, and then the rest of them.
+/// Shows the logs that `plan` asks for while `work` runs, and then the rest of them.
 pub(super) fn show_during<T>(plan: &Plan, directory: &RunDirectory, work: impl FnOnce() -> T) -> T {
     let (shown, mut tails) = (plan.options.shown_logs, Vec::new());
     for node in plan.all_nodes() {

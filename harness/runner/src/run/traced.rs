@@ -41,7 +41,7 @@ struct Handover {
     images: image::Resolved,
 }
 
-/// Executes `test`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
+/// Executes `plan`, and repeats it at a lower speed while that is needed for a verdict. A run that needs no virtual
 /// clocks is not traced.
 pub(super) fn run(plan: &Plan, used: &[PathBuf], reporting: Reporting<'_>) -> Result<ExitCode> {
     let is_auto = plan.speed == Speed::Auto;

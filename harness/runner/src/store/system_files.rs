@@ -80,6 +80,7 @@ pub(crate) fn start_error(plan: &Plan, exits: &[&EndedNode]) -> Option<String> {
             path.display()
         ));
     }
+    plan.spec().path()?;
     let original = fs::read_to_string(plan.spec().folder.join(ORIGIN)).ok()?;
     let exit = exits.first().filter(|_| !original.is_empty())?;
     let line = exit.last_lines.last().map(|line| format!(" (`{}`)", line.trim()));

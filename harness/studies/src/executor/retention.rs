@@ -109,6 +109,10 @@ pub(crate) fn update_paths(
 ) -> Result<(RunDirectory, Plan)> {
     let run = RunDirectory::open(directory)?;
     let mut test = Plan::read(&run.test_json(), registry)?;
+    if test.options.schedule.is_some() {
+        // The end of a budget may have cut its faults short, and its command must not have the later ones.
+        test = splitbrain_runner::read_plan(&run, registry)?;
+    }
     if shrunk_from.is_some() {
         // The copy that its trials used is removed with them.
         crate::system_files::keep_system(&mut test, directory)?;

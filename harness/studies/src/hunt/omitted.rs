@@ -18,6 +18,9 @@ pub(super) fn omitted(field: &Field, times: Times) -> Vec<Omitted> {
     let (system, properties) = (field.system.clone(), field.system.properties());
     // The advice is about system files.
     let file = system.spec();
+    if !file.has_file() {
+        return Vec::new();
+    }
     let has_any = |kinds: &[FaultKind]| kinds.iter().any(|kind| field.has_kind(*kind));
     let has_episodes = times.has_episodes(field, field.sizes[0]);
     let has_leader = has_episodes && properties.has_leader;

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use crate::support::{self, Workspace, said};
 use splitbrain_reports::results::{RunResults, SystemError};
-use splitbrain_runner::config::plan::Plan;
 use splitbrain_runner::config::registry::Registry;
 use tempfile::TempDir;
 
@@ -130,7 +129,11 @@ fn the_stored_run_has_the_faults_that_were_scaled_to_the_measured_failover() {
     let workspace = Workspace::new();
     let options = "--read-mode read-index --nemesis partition --option election-timeout-ms=2000 --time-limit 24s --rate 100";
     let (results, output) = workspace.run(options, 0);
-    let test = Plan::read(&workspace.path("store/latest/test.json"), &Registry::default()).unwrap();
+    let test = splitbrain_runner::read_plan(
+        &splitbrain_runner::store::RunDirectory::open(&workspace.path("store/latest")).unwrap(),
+        &Registry::default(),
+    )
+    .unwrap();
     assert!(
         results.failovers > Some(0) && test.faults.measured_failover_time.is_some(),
         "{output}"

@@ -1,6 +1,6 @@
 //! Fitting the first pass of a sequence into a time limit.
 //!
-//! The episodes that introduce a requested fault come first, then those with a new variant, then the others. All are shortened by
+//! The episodes that introduce a requested fault or a failover come first, then those with a new variant, then the others. All are shortened by
 //! one factor, and those that still do not fit are omitted.
 
 use std::collections::BTreeSet;
@@ -68,11 +68,13 @@ fn ranked<'a>(
         let rank = |fault: &ScheduledFault| {
             let (variant, kind) = (fault.variant, fault.variant.kind());
             let is_new = earlier.iter().all(|it| it.variant != variant);
-            // Each upgrade is that of another node, and each action is another one.
-            if kind == FaultKind::Upgrade
-                || is_new && named.contains(&variant)
-                || earlier.iter().all(|it| it.variant.kind() != kind)
-            {
+            // A run must see a failover, and each upgrade is that of another node.
+            let removes_leader =
+                |it: &ScheduledFault| it.removes_own_leader() && it.variant.scope() == variant.scope();
+            let is_first_removal = removes_leader(fault) && !earlier.iter().any(removes_leader);
+            let is_requested =
+                is_new && named.contains(&variant) || earlier.iter().all(|it| it.variant.kind() != kind);
+            if is_requested || is_first_removal || kind == FaultKind::Upgrade {
                 Rank::Required
             } else if is_new || kind == FaultKind::Action {
                 Rank::NewVariant
@@ -194,6 +196,20 @@ mod tests {
         let first = &generate(1, 4_000).unwrap().events[0];
         assert!(first.removes_leader() && first.duration().as_millis() < 1_600);
         assert!(first.inject_after.contains(&Wait::Recovery) && first.heal_after.contains(&Wait::Takeover));
+    }
+
+    #[test]
+    fn a_failover_is_required_also_after_the_first_fault_of_its_type() {
+        let sequence = Sequence {
+            kinds: vec![FaultKind::Power],
+            count: 3,
+            nodes: Node::range(3),
+            has_leader: true,
+            limit_ms: Some(10_000),
+            ..Sequence::default()
+        };
+        let events = sequence.generate(1, 8_500).unwrap().events;
+        assert!(!events[0].removes_leader() && events[1].removes_leader() && !events[1].is_optional);
     }
 
     #[test]

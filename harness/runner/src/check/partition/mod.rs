@@ -54,7 +54,7 @@ pub(super) fn ops_that_fit() -> u64 {
     memory::at_most(usize::MAX) as u64 / BYTES_PER_OP
 }
 
-/// Whether the history of a run of `test` can be checked in parts.
+/// Whether the history of a run of `plan` can be checked in parts.
 pub(super) fn is_possible(plan: &Plan) -> bool {
     let is_local = |claim: &str| catalog::model(claim).is_ok_and(|model| Floors::new(model).is_none());
     let is_divisible = match plan.versions() {

@@ -32,9 +32,10 @@ const OWNED_BYTES_MAX: u64 = 1 << 20;
 
 /// The nodes of a test that has containers, with placeholder data directories.
 fn sample(plan: &Plan) -> Result<Vec<NodePlan>> {
-    let Some(file) = Some(plan.spec()).filter(|file| file.has_containers()) else {
+    let file = plan.spec();
+    if !file.has_containers() {
         return Ok(Vec::new());
-    };
+    }
     let data = &|node: NodeId| Path::new(DATA).join(node.to_string());
     plan.at_sample_site(|site| Ok(render(file, plan, Site { data, ..site })?.nodes))
 }
@@ -81,7 +82,7 @@ pub(crate) fn describe(plan: &Plan) -> Vec<String> {
         let Some(container) = &node.container else {
             continue;
         };
-        let id = image_of(node, container).map_or("", |image| &image.id);
+        let id = &image_of(node, container).map_or_else(|_| String::new(), |image| image.id.clone());
         let image = format!("image {} ({id:.12})", container.image);
         let name = match container.hostname == node.name {
             true => node.name.clone(),
@@ -103,7 +104,8 @@ fn mounts(nodes: &[NodePlan], index: usize, with_faults: usize) -> Result<Vec<Mo
     let Some(container) = &nodes[index].container else {
         return Ok(Vec::new());
     };
-    let declared = image_of(&nodes[index], container)?.config["Volumes"].as_object();
+    let image = image_of(&nodes[index], container)?;
+    let declared = image.config["Volumes"].as_object();
     let declared: Vec<String> = declared
         .into_iter()
         .flat_map(|volumes| volumes.keys().cloned())
@@ -267,7 +269,7 @@ pub(in crate::cluster) fn prepare(
         runtime.root = Path::new(OVERLAYS)
             .join(format!("{id}-{}", u8::from(is_upgraded)))
             .join("root");
-        mount_overlay(image, &runtime.root).map_err(|error| Failure::Host {
+        mount_overlay(&image, &runtime.root).map_err(|error| Failure::Host {
             problem: format!("cannot mount the image {}: {error}", container.image),
             fix: Some("run on Linux 5.12 or later, after `sudo modprobe overlay`".to_owned()),
         })?;

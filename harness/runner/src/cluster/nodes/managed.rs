@@ -294,7 +294,7 @@ impl Builder<'_> {
         Ok(mount)
     }
 
-    /// The command that starts a node with the system and the options of `test`.
+    /// The command that starts a node with the system and the options of `plan`.
     fn command(&self, cluster: &Cluster, node: Node, plan: &Plan) -> Result<Command> {
         let clock = Path::new(CLOCKS).join(node.to_string());
         let mut command = plan.system()?.node_command(&NodeSpec {

@@ -1,4 +1,4 @@
-//! The secrets that a test has without declaring them, and its configuration without them.
+//! The secrets that a plan has without declaring them, and its configuration without them.
 //!
 //! A stored configuration has a [reference](references) in the place of each secret, so that it can run again. All other
 //! text is masked by [`splitbrain_drivers::secrets`], to which the values are added.
@@ -59,12 +59,12 @@ impl Secret {
     }
 }
 
-/// The secrets of one test.
+/// The secrets of one plan.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Secrets(Vec<Secret>);
 
 impl Secrets {
-    /// Finds the secrets of a test, and masks them in all further output of this process.
+    /// Finds the secrets of a plan, and masks them in all further output of this process.
     pub(super) fn of(plan: &Plan) -> Self {
         let mut options = Vec::from_iter(plan.settings.clone());
         let upgrade = plan.upgrade_to.as_ref().and_then(|target| target.split_once('='));
@@ -187,18 +187,18 @@ impl Secrets {
 }
 
 impl Plan {
-    /// Its secrets. A stored test has references instead.
+    /// Its secrets. A stored plan has references instead.
     #[must_use]
     pub fn secrets(&self) -> &Secrets {
         &self.resolved.secrets
     }
 
-    /// Finds the secrets of a stored test. One of an earlier release contains their values.
+    /// Finds the secrets of a stored plan. One of an earlier release contains their values.
     pub fn find_secrets(&mut self) {
         self.draft().resolved.secrets = Secrets::of(self);
     }
 
-    /// The test as it is stored.
+    /// The plan as it is stored.
     #[must_use]
     pub fn masked(&self) -> Self {
         let (mut plan, secrets) = (self.clone(), self.secrets());
@@ -224,7 +224,7 @@ impl Plan {
         plan
     }
 
-    /// The values for the references of a stored test, and for those in `files`.
+    /// The values for the references of a stored plan, and for those in `files`.
     ///
     /// # Errors
     /// [`Failure::Usage`](crate::failure::Failure::Usage), which names all that are missing.
@@ -232,7 +232,7 @@ impl Plan {
         references::resolve(&(self.to_json() + files), Some(self.spec()))
     }
 
-    /// A stored test with the values of its references, for commands that do not start a new run.
+    /// A stored plan with the values of its references, for commands that do not start a new run.
     ///
     /// # Errors
     /// Those of [`Self::secret_values`].

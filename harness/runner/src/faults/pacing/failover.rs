@@ -9,7 +9,7 @@ use splitbrain_nemesis::schedule::{FaultKind, ScheduledFault};
 
 use super::{AFTER_TAKEOVER, Observer, Pacer};
 use crate::config::derived::Adaptation;
-use crate::config::time_scale::{Failover, LONG_FAULT, TimeScale, half_of};
+use crate::config::time_scale::{FAILOVER_WAIT, Failover, LONG_FAULT, TimeScale, half_of};
 use crate::faults::failovers::Succession;
 use crate::recording::Event;
 use crate::units::Span;
@@ -88,7 +88,7 @@ impl Pacer {
         );
         self.once(held, |this| {
             cluster
-                .awaits_group(held)
+                .awaits_group(held, this.limited(FAILOVER_WAIT))
                 .unwrap_or_else(|| match cluster.succession(held) {
                     Succession::Complete(at_ns) => {
                         let took = Duration::from_nanos(at_ns.saturating_sub(held.start_ns));

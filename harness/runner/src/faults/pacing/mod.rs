@@ -138,7 +138,8 @@ impl Pacer {
             (Wait::Restored, _) => return self.await_restoration(step, cluster),
             (Wait::Service, _) => return self.await_service(step, cluster),
             (Wait::Recovery, _) => self.awaits_recovery(step, cluster),
-            (Wait::Stretch, _) => step.waited < self.stretched(time_ms) || self.is_settling(step),
+            (Wait::Stretch, _) if step.waited < self.stretched(time_ms) => return Hold::Pause,
+            (Wait::Stretch, _) => self.is_settling(step),
             (_, None) => false,
             (Wait::Packet, Some(held)) => self.packet.awaits(held, step.is_idle, cluster.now_ns()),
             (Wait::Takeover | Wait::PromisedFailover, Some(held))

@@ -24,11 +24,11 @@ pub(in crate::faults) trait Observer {
     fn now_ns(&self) -> u64;
     /// Whether the other nodes have taken over since the fault began.
     fn succession(&self, held: Held<'_>) -> Succession;
-    /// Whether a fault at the leader of a group without clients must stay active; `None` for any other fault.
-    fn awaits_group(&self, _held: Held<'_>) -> Option<bool> {
+    /// Whether a fault at the leader of a group without clients must stay active, for at most `limit`; `None` for any other fault.
+    fn awaits_group(&self, _held: Held<'_>, _limit: Duration) -> Option<bool> {
         None
     }
-    /// The same for the first fault of each type at such a leader, which waits up to `limit`. It is `false` for any other fault.
+    /// The same for the first fault of each type at such a leader. It is `false` for any other fault.
     fn awaits_first_in_group(&self, _held: Held<'_>, _limit: Duration) -> bool {
         false
     }

@@ -182,6 +182,20 @@ fn fixed_times_are_stretched_after_a_slow_failover() {
 }
 
 #[test]
+fn overlapping_faults_are_stretched_together() {
+    let run = execute(
+        "--nemesis partition,kill,pause --timing scheduled",
+        Some(4_000),
+        Some(0),
+    );
+    let events = &run.adapted.faults.schedule.events;
+    assert!(events.windows(2).any(|pair| pair[1].start_ms < pair[0].stop_ms));
+    for (fault, (_, stop_ms)) in events.iter().zip(run.active_ms).skip(2) {
+        assert_eq!(fault.stop_ms, stop_ms, "{fault:?}");
+    }
+}
+
+#[test]
 fn given_fault_times_wait_for_nothing() {
     let run = execute("--nemesis kill:primaries --fault-time 1s", None, None);
     let events = run.planned.faults.schedule.events.iter();

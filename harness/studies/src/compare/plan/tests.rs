@@ -144,7 +144,10 @@ fn unlike_systems_meet_the_same_faults_with_as_many_clients() {
         ),
         (zab.faults.schedule.clone().without_waits(), zab.load.concurrency)
     );
-    assert_eq!(&raft.faults.schedule, &observed.faults.schedule);
+    assert_eq!(
+        raft.faults.schedule.clone().without_waits(),
+        observed.faults.schedule.clone().without_waits()
+    );
     // Each pair of node and read mode has as many clients that only read as others.
     for test in [raft, zab] {
         let places = test.placements();
