@@ -76,14 +76,19 @@ fn only_lin_kv_is_linearizable() {
             1,
             "read is not linearizable",
         ),
-        (
-            "--option service=lww-kv --consistency legal --seed 2 --time-limit 3s",
-            0,
-            "the claim held",
-        ),
     ] {
         assert_contains(&workspace.run(&format!("proxy.toml {options}"), code).1, &[text]);
     }
+    // Whether a last-write-wins store also loses a write depends on timing, so only its reads have a fixed verdict.
+    let mut run = workspace.run_command(
+        "proxy.toml --option service=lww-kv --consistency legal --time-limit 3s --recovery-time 3s",
+    );
+    run.output().unwrap();
+    let reads = &workspace.results().claims[0];
+    assert_eq!(
+        (reads.claim.as_str(), reads.verdict),
+        ("legal", splitbrain::results::ClaimVerdict::Valid)
+    );
 }
 
 /// Runs `programs/one_store.py` with a flaw, and returns the output.
