@@ -36,6 +36,7 @@ use splitbrain_workloads::units;
 ///
 /// Call it before starting any thread, because a run must enter its namespaces first. Commands such as `hunt` start this program
 /// again, so it must always register the same things.
+#[expect(clippy::needless_pass_by_value, reason = "the manual shows this signature")]
 pub fn main(registry: Registry) -> ExitCode {
     let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
     rerun::set_program_name(

@@ -148,7 +148,7 @@ impl ClientConfig {
                 modes.map(|(_, mode)| mode.clone()).collect()
             }
         };
-        let claims = read_modes.iter().filter_map(|mode| claim(mode));
+        let claims = read_modes.iter().filter_map(claim);
         let claims = claims.map(|held| held.claim.clone()).collect();
         let workload = fixed.workload.unwrap_or(&WORKLOADS[0]);
         let default = (workload.mix)();

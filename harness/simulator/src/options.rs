@@ -212,7 +212,7 @@ impl SimulateOptions {
             None => None,
         };
         let mut campaign = Campaign::new(system.clone(), mutant.map(|mutant| mutant.name));
-        campaign.fixed = self.fixed(system.clone(), registry)?;
+        campaign.fixed = self.fixed(&system, registry)?;
         let workload = campaign.fixed.workload.map_or(REGISTER, |workload| workload.name);
         if let Some(note) = mutant.and_then(|mutant| hidden(mutant, workload)) {
             output::note_once(&format!("note: {note}"));
@@ -249,7 +249,7 @@ impl SimulateOptions {
 
 impl SimulateOptions {
     /// What is not to be drawn from the seeds.
-    fn fixed(&self, simulated: SimulatedSystem, registry: &Registry) -> Result<FixedSettings> {
+    fn fixed(&self, simulated: &SimulatedSystem, registry: &Registry) -> Result<FixedSettings> {
         let system = &simulated.system;
         if let Some(observers) = self.observers.filter(|observers| *observers > 0) {
             if !system.properties().has_observers {

@@ -238,7 +238,7 @@ pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> R
         store: Some(store.to_owned()),
         json: false,
     };
-    again(splitbrain_runner::read_plan(&run, registry)?, run, &options)
+    again(splitbrain_runner::read_plan(run, registry)?, run, &options)
 }
 
 /// The plan of a stored run with a copy of its system file, and the options that repeat it.

@@ -45,7 +45,7 @@ pub enum Event {
         /// The fault's number in the schedule.
         id: u32,
         /// The fault's type and variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
         /// The affected nodes.
         nodes: Vec<Node>,
         /// When injection began. No part of the fault was active earlier.
@@ -106,7 +106,7 @@ pub enum ConductError {
         /// The fault's number in the schedule.
         id: u32,
         /// The fault's type and variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
         /// The cause.
         #[source]
         source: FaultError,
@@ -550,7 +550,7 @@ fn failed(step: &'static str, event: &ScheduledFault) -> impl FnOnce(FaultError)
     move |source| ConductError::Fault {
         step,
         id,
-        variant,
+        variant: variant.into(),
         source,
     }
 }

@@ -200,7 +200,7 @@ impl Conductor<'_> {
         part.state = PartState::InForce { start_ns };
         (self.sink)(Event::Started {
             id: part.event.id,
-            variant: part.event.variant,
+            variant: part.event.variant.into(),
             nodes: part.nodes.clone(),
             start_asked_ns,
             start_ns,

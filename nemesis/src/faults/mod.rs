@@ -96,7 +96,7 @@ pub struct Arena<'a> {
     pub membership: &'a dyn Membership,
     /// Performs administrative actions, if the system has any.
     pub actions: Option<&'a dyn Actions>,
-    /// The nodes that a partition has isolated and that are to be left [alone](ScheduledFault::alone). Faults that
+    /// The nodes that a partition has isolated and that are to be left [alone](crate::schedule::ScheduledFault::alone). Faults that
     /// choose their targets avoid them.
     pub cut_off: &'a [Node],
 }

@@ -238,7 +238,7 @@ impl Bag {
             .find(|variant| kind != FaultKind::Action && !variant.exists(count))
         {
             return Err(ScheduleError::NoVariant {
-                variant: *variant,
+                variant: Box::new(*variant),
                 nodes: count,
             });
         }

@@ -224,16 +224,28 @@ impl ScheduledFault {
         }
         let kind = variant.kind();
         if self.alone && !kind.parts_nodes() {
-            return Err(ScheduleError::CutsNobodyOff { id, variant });
+            return Err(ScheduleError::CutsNobodyOff {
+                id,
+                variant: variant.into(),
+            });
         }
         let leaving = self.nodes.iter().filter(|node| node.index() < members);
         if kind == FaultKind::Membership && leaving.collect::<BTreeSet<_>>().len() == members {
-            return Err(ScheduleError::NobodyStays { id, variant });
+            return Err(ScheduleError::NobodyStays {
+                id,
+                variant: variant.into(),
+            });
         }
         match (variant.takes_names(), self.nodes.is_empty()) {
             (Naming::Must, true) if self.at.as_ref().is_some_and(|at| at.target.is_some()) => Ok(()),
-            (Naming::Must, true) => Err(ScheduleError::NamesNobody { id, variant }),
-            (Naming::MustNot, false) => Err(ScheduleError::TakesNoNames { id, variant }),
+            (Naming::Must, true) => Err(ScheduleError::NamesNobody {
+                id,
+                variant: variant.into(),
+            }),
+            (Naming::MustNot, false) => Err(ScheduleError::TakesNoNames {
+                id,
+                variant: variant.into(),
+            }),
             (Naming::Must, false) => Ok(()),
             _ if kind == FaultKind::Action => Ok(()),
             _ if !variant.exists(members) => Err(ScheduleError::TooFewNodes { kind, nodes: members }),
@@ -321,7 +333,7 @@ pub enum ScheduleError {
     #[error("{variant} is impossible in a cluster of {nodes}; use more nodes, or omit it")]
     NoVariant {
         /// The variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
         /// The size of the cluster.
         nodes: usize,
     },
@@ -364,7 +376,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
     },
     /// A membership change would remove every member.
     #[error("fault {id} ({variant}) names every member of the cluster, so that none would be left")]
@@ -372,7 +384,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
     },
     /// A fault sets `alone`, but isolates no node.
     #[error("fault {id} ({variant}) does not partition off any node that could be isolated; omit `alone`")]
@@ -380,7 +392,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
     },
     /// A fault of a `named` variant names no nodes.
     #[error("fault {id} ({variant}) names no nodes")]
@@ -388,7 +400,7 @@ pub enum ScheduleError {
         /// The fault.
         id: u32,
         /// Its variant.
-        variant: FaultSpec,
+        variant: Box<FaultSpec>,
     },
 }
 

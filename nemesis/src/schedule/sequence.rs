@@ -1,7 +1,7 @@
 //! The default schedule: one episode of faults after another, so that none masks another and the cluster can serve between them.
 //!
 //! Its times are lower bounds: its steps [wait](super::Wait) for the cluster. The first pass has every requested type. Random
-//! episodes and further passes fill the rest, and a time limit shortens the first pass (`shorten.rs`).
+//! episodes and further passes fill the rest, and a time limit reorders and shortens them (`shorten.rs`).
 
 mod parts;
 mod shorten;
@@ -102,28 +102,25 @@ impl Sequence {
             stops: [0, 1],
         };
         builder.for_each(&mut parts, Builder::pass);
-        let (required, pass_episodes) = (builder.faults.len(), builder.episodes.len());
-        while builder.now_ms < end_ms && required > 0 {
+        let required = builder.faults.len();
+        // A time limit may leave room for the new variants of random episodes, although not for the whole pass.
+        let needs_variants = |builder: &Builder| self.limit_ms.is_some() && builder.faults.len() == required;
+        while required > 0 && (builder.now_ms < end_ms || needs_variants(&builder)) {
             builder.for_each(&mut parts, Builder::random_episodes);
             builder.for_each(&mut parts, Builder::pass);
         }
-        let fitting = builder.episodes.iter().rfind(|(_, stop_ms)| *stop_ms <= end_ms);
-        builder
-            .faults
-            .truncate(fitting.map_or(0, |(faults, _)| *faults).max(required));
         let mut faults = builder.faults;
         for fault in &mut faults {
             let is_long = fault.stop_ms >= fault.start_ms + TAKEOVER_MS.0;
             fault.heal_after.extend(is_long.then_some(Wait::Takeover));
         }
         if let Some(limit_ms) = self.limit_ms.filter(|_| required > 0) {
-            let mut further = faults.split_off(required);
-            further.iter_mut().for_each(|fault| fault.is_optional = true);
-            let sizes = builder.episodes[..pass_episodes]
-                .iter()
-                .map(|(faults, _)| *faults);
-            faults = shorten::fit(&faults, sizes, &self.variants, (end_ms, limit_ms))?;
-            faults.append(&mut further);
+            let sizes = builder.episodes.iter().map(|(faults, _)| *faults);
+            let episodes = shorten::ranked(&faults, sizes, required, &self.variants);
+            faults = shorten::fit(&episodes, end_ms, limit_ms)?;
+        } else {
+            let fitting = builder.episodes.iter().rfind(|(_, stop_ms)| *stop_ms <= end_ms);
+            faults.truncate(fitting.map_or(0, |(faults, _)| *faults).max(required));
         }
         Ok(with_waits(finish(faults, self.count)))
     }

@@ -189,7 +189,7 @@ mod tests {
                     package: "it".to_string(),
                     version: "2.9.0".to_string(),
                     within: "it-2.9.0.data/it".to_string(),
-                    needed: (&[]).to_vec(),
+                    needed: [].to_vec(),
                 },
             },
             Release {
@@ -204,7 +204,7 @@ mod tests {
             package: "it".to_string(),
             version: "2.10.1".to_string(),
             within: "it-2.10.1.data/it".to_string(),
-            needed: (&[]).to_vec(),
+            needed: [].to_vec(),
         };
         assert_eq!((&*later.version, later.source), ("2.10.1", expected));
         for none in ["2.8.9", "3.0.0", "2.10", "2.10.x", "2.10.1-rc1", ""] {

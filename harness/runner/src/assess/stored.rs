@@ -102,7 +102,7 @@ pub fn completed(run: &RunDirectory, registry: &Registry) -> Result<RunResults> 
 /// # Errors
 /// [`Failure::Input`] if its configuration or its record cannot be read.
 pub fn truncation(run: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<Option<Gap>> {
-    let (ops, plan) = (&results.ops, crate::read_plan(&run, registry)?);
+    let (ops, plan) = (&results.ops, crate::read_plan(run, registry)?);
     // Without a record, only a lower bound is known, because an indeterminate operation may have no completion.
     let recorded = Facts::read(run)?
         .tally

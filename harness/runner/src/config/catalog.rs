@@ -28,7 +28,7 @@ const OTHERS: &str = "to test any other system, describe it in a system file: sp
 /// What distinguishes a system file from the built-in system of the same name. No file's `name` can contain it.
 pub const FILE_SUFFIX: &str = ".toml";
 
-/// The argument that [`system`] resolves to this system: its file if it has one, else its name.
+/// The argument that [`Registry::system`] resolves to this system: its file if it has one, else its name.
 pub fn reference(system: &TestedSystem) -> String {
     system.spec().reference()
 }

@@ -131,7 +131,7 @@ impl Plan {
     #[must_use]
     pub fn at_speed(&self, speed: Speed) -> Self {
         self.with(|parts| {
-            (parts.speed, parts.options.speed) = (speed, Some(speed).filter(|it| !it.is_real()))
+            (parts.speed, parts.options.speed) = (speed, Some(speed).filter(|it| !it.is_real()));
         })
     }
 

@@ -124,7 +124,7 @@ impl Plan {
 pub(crate) fn suggested_faults(plan: &Plan) -> Option<String> {
     let mut faults = vec!["partition", "kill", "pause"];
     faults.retain(|fault| *fault != "partition" || plan.all_nodes().len() > 1);
-    let spec = Some(plan.spec()).filter(|_| plan.is_external())?;
+    let spec = plan.is_external().then(|| plan.spec())?;
     faults.retain(|fault| spec.fault_names().any(|name| name == *fault));
     Some(match faults.is_empty() {
         true => " --allow-external".to_owned(),

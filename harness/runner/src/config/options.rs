@@ -339,7 +339,7 @@ pub struct Options {
     )]
     pub schedule: Option<PathBuf>,
 
-    /// Duration of the load, which then continues until the cluster has served enough operations
+    /// Duration of the load, which then continues until each type of fault has occurred and the cluster has served enough operations
     /// [default: 30s, or as long as the faults and the system's failovers need]
     #[arg(
         long,

@@ -190,7 +190,7 @@ pub struct FaultPlan<K = FaultKind, F: Ord = FaultSpec> {
     /// The faults that `--nemesis all` omitted on this host, in sentences.
     #[serde(rename = "unavailable_faults", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unavailable: Vec<String>,
-    /// The failover time that the run measured, if it was longer than the plan assumed. See [`Plan::adapted`].
+    /// The failover time that the run measured, if it was longer than the plan assumed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_failover_time: Option<Span>,
     /// Why the run omitted the rest of its schedule.
@@ -336,7 +336,7 @@ impl Plan {
         self.spec().exact_versions
     }
 
-    /// The value of `--observers`. [`observers`](Self::observers) also counts the nodes of a file's groups.
+    /// The value of `--observers`. [`Topology::observers`] also counts the nodes of a file's groups.
     #[must_use]
     pub fn requested_observers(&self) -> usize {
         let in_groups = self.spec().group_nodes(true);

@@ -58,7 +58,7 @@ impl TimeScale {
     /// The time scale of `plan`.
     ///
     /// # Errors
-    /// [`Failure::Usage`] if the system is unknown, or its file states an invalid time.
+    /// [`Failure::Usage`](crate::failure::Failure::Usage) if the system is unknown, or its file states an invalid time.
     pub fn of(plan: &Plan) -> Result<Self> {
         let system = plan.system()?;
         let own = system.spec();

@@ -67,7 +67,7 @@ fn provide_selected(system: &TestedSystem) -> Result<()> {
     let installed = released.installed();
     let is_installed = !released.is_there()
         && installed.properties().program.missing(None).is_none()
-        && version(installed, None)?.as_deref() == Some(&wanted);
+        && version(installed, None)?.as_deref() == Some(wanted);
     if !is_installed {
         check_origin(system.name(), released)?;
         if !released.is_there() {
@@ -84,7 +84,7 @@ fn check_origin(name: &str, released: &Released) -> Result<()> {
     let Source::Python { package, version, .. } = &released.release.source else {
         return Ok(());
     };
-    if !pypi::is_allowed(&package, &version) {
+    if !pypi::is_allowed(package, version) {
         return Err(pins::unpinned(name, &format!("{package} {version}")));
     }
     output::note_once(&format!(
@@ -241,7 +241,7 @@ fn download(name: &str, released: &Released, into: &Path) -> Result<()> {
             // An environment cannot be moved, but a self-contained program can.
             let program = &released.release.source.within();
             fs::create_dir(into.join("bin"))
-                .and_then(|()| fs::rename(env.join(&program), into.join(&program)))
+                .and_then(|()| fs::rename(env.join(program), into.join(program)))
                 .and_then(|()| fs::remove_dir_all(&env))
                 .map_err(failed)?;
         }
@@ -251,11 +251,11 @@ fn download(name: &str, released: &Released, into: &Path) -> Result<()> {
             within,
             needed,
         } => {
-            pypi::download(name, &package, &version, &archives)?;
-            pypi::unpack(name, &only_file(name, &archives)?, &within, needed, into)?;
+            pypi::download(name, package, version, &archives)?;
+            pypi::unpack(name, &only_file(name, &archives)?, within, needed, into)?;
         }
         Source::Debian { package, .. } => {
-            let archive = download_deb(name, released, &package, &archives)?;
+            let archive = download_deb(name, released, package, &archives)?;
             run(name, Command::new("dpkg-deb").arg("-x").arg(archive).arg(into))?;
         }
         Source::Installed { package } => {

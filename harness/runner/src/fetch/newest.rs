@@ -104,15 +104,15 @@ fn newest(releases: &[Release], carried: impl Fn(&Release) -> Option<String>) ->
 fn carried_now(release: &Release) -> Option<String> {
     match &release.source {
         Source::Python { package, .. } => {
-            let version = newest_in_pypi(&package)?;
+            let version = newest_in_pypi(package)?;
             // Without the opt-in, the newest version is the newest pinned one.
-            pypi::is_allowed(&package, &version).then_some(version)
+            pypi::is_allowed(package, &version).then_some(version)
         }
         Source::Debian { package, .. } => {
             let mut apt = Command::new("apt-cache");
-            told_by_apt(&said(apt.args(["policy", &package]).env("LC_ALL", "C"))?)
+            told_by_apt(&said(apt.args(["policy", package]).env("LC_ALL", "C"))?)
         }
-        Source::Conda(package) | Source::CondaWhole { package, .. } => newest_in_conda(&package),
+        Source::Conda(package) | Source::CondaWhole { package, .. } => newest_in_conda(package),
         Source::Installed { .. } => None,
     }
 }

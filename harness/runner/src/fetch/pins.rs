@@ -92,9 +92,9 @@ mod tests {
             .map(|(name, _)| catalog_spec(name).unwrap().unwrap());
         for release in systems.flat_map(|system| system.releases()) {
             let is_pinned = match &release.source {
-                Source::Python { package, version, .. } => pypi::is_pinned(&package, &version),
+                Source::Python { package, version, .. } => pypi::is_pinned(package, version),
                 Source::Conda(package) | Source::CondaWhole { package, .. } => {
-                    conda::pinned_build("linux-64", &package, &release.version).is_some()
+                    conda::pinned_build("linux-64", package, &release.version).is_some()
                 }
                 // Only Ubuntu ships etcd 3.4.30, and rebuilds it with each security update.
                 Source::Debian { .. } if release.version == "3.4.30" => true,

@@ -18,7 +18,7 @@ use crate::store::RunDirectory;
 /// # Errors
 /// [`Failure::Input`] if a file cannot be read, [`Failure::Host`] if one cannot be written.
 pub fn redraw(folder: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<()> {
-    let plan = crate::read_plan(&folder, registry)?;
+    let plan = crate::read_plan(folder, registry)?;
     plan.workload()?;
     let file = folder.history();
     let shown = results

@@ -67,7 +67,7 @@ impl Stage {
         let ok_ops_min = self.plan.ok_ops_min();
         let (marker, began_ns) = (&self.recovering, self.pen.clock().now_ns());
         let recovered = async {
-            let recovery = recover(view, members, &cluster, &system, limits);
+            let recovery = recover(view, members, &cluster, system, limits);
             let mut recovery =
                 recover_without_corrupted(recovery, (view, members, &cluster), limits.timeout, majority)
                     .await;

@@ -74,7 +74,7 @@ impl Stage {
         watchers: &mut JoinSet<()>,
     ) -> Result<bool> {
         let system = &self.system.clone();
-        if !self.form(&system).await? || !self.suite_step(Step::SetUp, "the setup signal").await? {
+        if !self.form(system).await? || !self.suite_step(Step::SetUp, "the setup signal").await? {
             return Ok(false);
         }
         for at in self.cluster.addrs() {

@@ -55,7 +55,7 @@ struct Extras {
 
 /// The test of a run without secrets, also if an earlier release has stored them.
 fn masked_test(directory: &RunDirectory, registry: &Registry) -> Result<Plan> {
-    let mut test = splitbrain_runner::read_plan(&directory, registry)?;
+    let mut test = splitbrain_runner::read_plan(directory, registry)?;
     // The values of its references are masked too, if this machine has them.
     drop(test.clone().unmasked());
     test.find_secrets();

@@ -104,13 +104,10 @@ pub(super) fn files(test: &Plan, scripts: &[StoredFile], are_original: bool) -> 
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
     };
-    let system = Some(test.spec())
-        .filter(|_| has_own_file(test))
-        .cloned()
-        .map(|mut own| {
-            (own.folder, own.file, own.secrets_from) = (PathBuf::new(), PathBuf::new(), None);
-            toml(SYSTEM_FILE, own.to_toml())
-        });
+    let system = has_own_file(test).then(|| test.spec()).cloned().map(|mut own| {
+        (own.folder, own.file, own.secrets_from) = (PathBuf::new(), PathBuf::new(), None);
+        toml(SYSTEM_FILE, own.to_toml())
+    });
     let schedule = (test.options.schedule.as_ref()).map(|_| {
         toml(
             SCHEDULE_FILE,

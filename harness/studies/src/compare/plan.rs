@@ -230,7 +230,7 @@ impl ComparisonOptions {
             .modes
             .iter()
             .any(|mode| mode.trusts_clocks || trusts_nodes(mode));
-        if !has_assumptions || !wanted_of(&system, &self.read_modes).is_empty() {
+        if !has_assumptions || !wanted_of(system, &self.read_modes).is_empty() {
             return None;
         }
         let shape = Shape {
@@ -242,7 +242,7 @@ impl ComparisonOptions {
             .ok()?
             .faults
             .kinds;
-        let skews_clocks = config::voids_trust_in_clocks(&system, &faults, &[]);
+        let skews_clocks = config::voids_trust_in_clocks(system, faults, &[]);
         let has_traitors = faults.contains(&FaultKind::Traitor);
         let mut skipped = Vec::new();
         entrant.modes.retain(|mode| {
@@ -453,12 +453,12 @@ fn keep_shown(
         )));
     }
     registry
-        .workload_of(&system, Some(workload.name))
+        .workload_of(system, Some(workload.name))
         .map_err(|failure| match failure {
             Failure::Usage(text) => Failure::Usage(format!("{text}; select another with --workload")),
             other => other,
         })?;
-    let judged = claims::judged(&system, workload, &entrant.modes, were_asked_for, None)?;
+    let judged = claims::judged(system, workload, &entrant.modes, were_asked_for, None)?;
     entrant
         .modes
         .retain(|mode| judged.iter().any(|judged| judged.name == mode.name));
@@ -474,7 +474,7 @@ fn every_mode_is_known(entrants: &[Entrant], text: &str) -> Result<()> {
     for entrant in entrants {
         if !taking_part
             .iter()
-            .any(|system| catalog::reference(*system) == catalog::reference(&entrant.system))
+            .any(|system| catalog::reference(system) == catalog::reference(&entrant.system))
         {
             taking_part.push(&entrant.system);
         }
@@ -485,10 +485,7 @@ fn every_mode_is_known(entrants: &[Entrant], text: &str) -> Result<()> {
         })?;
         taking_part.retain(|system| system.name() == owner);
     }
-    let known: Vec<&str> = taking_part
-        .iter()
-        .flat_map(|system| mode_names(*system))
-        .collect();
+    let known: Vec<&str> = taking_part.iter().flat_map(|system| mode_names(system)).collect();
     let list: Vec<&str> = taking_part.iter().map(|system| system.name()).collect();
     let what = format!("read mode of {}", list.join(" and "));
     names::find(&what, name, &known, |known| known).map(drop)

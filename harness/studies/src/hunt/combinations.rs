@@ -18,6 +18,7 @@ const SCALE: u64 = 1 << 20;
 
 /// A step of a protocol that a hunt can provoke without knowing that protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "states are few, and are copied")]
 pub(super) enum State {
     /// A follower receives writes.
     Replication,

@@ -274,7 +274,7 @@ impl Load {
         }
         let is_untested = |mode: &&OfferedMode| field.untested.read_modes.contains(&mode.name);
         let has_untested = self == Self::Varied && modes.iter().any(is_untested);
-        modes.retain(|mode| !has_untested || is_untested(&mode));
+        modes.retain(|mode| !has_untested || is_untested(mode));
 
         let is_alone = field.system.properties().driver.has_isolation_levels()
             || matches!(

@@ -1,4 +1,4 @@
-//! Fitting the first pass of a sequence into a time limit.
+//! Fitting a sequence into a time limit.
 //!
 //! The episodes that introduce a requested fault or a failover come first, then those with a new variant, then the others. All are shortened by
 //! one factor, and those that still do not fit are omitted.
@@ -20,9 +20,11 @@ enum Rank {
     Required,
     NewVariant,
     Repetition,
+    /// A repetition after the first pass, which only fills the time.
+    Filler,
 }
 
-struct Episode<'a> {
+pub(super) struct Episode<'a> {
     faults: &'a [ScheduledFault],
     rank: Rank,
 }
@@ -56,18 +58,23 @@ impl Episode<'_> {
     }
 }
 
-/// Splits a pass after each of the `sizes`, and orders its episodes by rank.
-fn ranked<'a>(
-    pass: &'a [ScheduledFault],
+/// Splits the faults into episodes after each of the `sizes`, and orders those by rank. The first `pass` faults are the first pass,
+/// and `named` has the variants that were requested by name.
+pub(super) fn ranked<'a>(
+    all: &'a [ScheduledFault],
     sizes: impl Iterator<Item = usize>,
+    pass: usize,
     named: &BTreeSet<FaultSpec>,
 ) -> Vec<Episode<'a>> {
     let (mut episodes, mut first) = (Vec::new(), 0);
     for size in sizes {
-        let (earlier, faults) = pass[..size].split_at(first);
+        let (earlier, faults) = all[..size].split_at(first);
         let rank = |fault: &ScheduledFault| {
             let (variant, kind) = (fault.variant, fault.variant.kind());
             let is_new = earlier.iter().all(|it| it.variant != variant);
+            if size > pass {
+                return if is_new { Rank::NewVariant } else { Rank::Filler };
+            }
             // A run must see a failover, and each upgrade is that of another node.
             let removes_leader =
                 |it: &ScheduledFault| it.removes_own_leader() && it.variant.scope() == variant.scope();
@@ -104,18 +111,14 @@ fn packed(episodes: &[Episode<'_>], (head_ms, end_ms): (u64, u64), percent: u64)
     faults
 }
 
-/// The faults of a `pass` that end by `end_ms`, in a load of `limit_ms`. `sizes` has the number of its faults after each episode,
-/// and `named` the variants that were requested by name.
+/// The faults of the [`ranked`] episodes that end by `end_ms`, in a load of `limit_ms`.
 pub(super) fn fit(
-    pass: &[ScheduledFault],
-    sizes: impl Iterator<Item = usize>,
-    named: &BTreeSet<FaultSpec>,
-    (end_ms, limit_ms): (u64, u64),
+    episodes: &[Episode<'_>],
+    end_ms: u64,
+    limit_ms: u64,
 ) -> Result<Vec<ScheduledFault>, ScheduleError> {
-    let (episodes, head_ms) = (
-        ranked(pass, sizes, named),
-        Intervals::for_time_limit(limit_ms).head_ms,
-    );
+    let head_ms = Intervals::for_time_limit(limit_ms).head_ms;
+    let wanted = episodes.partition_point(|it| it.rank < Rank::Filler);
     let required = episodes.partition_point(|it| it.rank == Rank::Required);
     let fits = |episodes: &[Episode<'_>], percent| {
         packed(episodes, (head_ms, end_ms), percent).len()
@@ -124,7 +127,7 @@ pub(super) fn fit(
     let is_enough = |percent: &u64| {
         fits(
             if *percent > PERCENT_MIN {
-                &episodes
+                &episodes[..wanted]
             } else {
                 &episodes[..required]
             },
@@ -132,7 +135,7 @@ pub(super) fn fit(
         )
     };
     let percent = (0..=100).rev().step_by(5).find(is_enough).unwrap_or(0);
-    let faults = packed(&episodes, (head_ms, end_ms), percent);
+    let faults = packed(episodes, (head_ms, end_ms), percent);
     if !faults.is_empty() {
         return Ok(faults);
     }
@@ -210,6 +213,22 @@ mod tests {
         };
         let events = sequence.generate(1, 8_500).unwrap().events;
         assert!(!events[0].removes_leader() && events[1].removes_leader() && !events[1].is_optional);
+    }
+
+    #[test]
+    fn a_partition_into_halves_comes_before_any_repetition() {
+        let sequence = Sequence {
+            kinds: vec![FaultKind::Partition],
+            count: 5,
+            nodes: Node::range(5),
+            has_leader: true,
+            limit_ms: Some(20_000),
+            ..Sequence::default()
+        };
+        for seed in 0..50 {
+            let events = sequence.generate(seed, 17_000).unwrap().events;
+            assert!(events.iter().any(|it| it.variant.name() == "halves"), "{seed}");
+        }
     }
 
     #[test]

@@ -238,7 +238,7 @@ fn of_short_schedule(run: &Recording) -> Option<Limit> {
     let (injected, all) = (faults.schedule.events.len(), faults.first_pass);
     (injected < all && faults.omission.is_none() && !run.facts.is_shortened).then(|| {
         let detail =
-            format!("the time limit left room for {injected} of the {all} faults of the default episodes");
+            format!("the time limit left room for {injected} faults, and the default episodes have {all}");
         Limit::of_configuration("short-schedule", detail, Some("omit --time-limit".to_owned()))
     })
 }

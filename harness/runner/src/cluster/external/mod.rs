@@ -134,7 +134,7 @@ impl External {
     }
 
     fn new(plan: &Plan, directory: &Path, pending: Pending) -> Result<(Self, Configured)> {
-        let spec = Some(plan.spec()).filter(|_| plan.is_external());
+        let spec = plan.is_external().then(|| plan.spec());
         let spec =
             spec.ok_or_else(|| Failure::Usage("the run did not test an existing cluster".to_owned()))?;
         let (driver, logs) = (plan.system()?.plain_driver(), directory);

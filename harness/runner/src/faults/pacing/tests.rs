@@ -190,7 +190,8 @@ fn overlapping_faults_are_stretched_together() {
     );
     let events = &run.adapted.faults.schedule.events;
     assert!(events.windows(2).any(|pair| pair[1].start_ms < pair[0].stop_ms));
-    for (fault, (_, stop_ms)) in events.iter().zip(run.active_ms).skip(2) {
+    // The first two precede the stretch, and the end of the load heals the last.
+    for (fault, (_, stop_ms)) in events[..events.len() - 1].iter().zip(run.active_ms).skip(2) {
         assert_eq!(fault.stop_ms, stop_ms, "{fault:?}");
     }
 }

@@ -49,7 +49,7 @@ fn fault(id: u32, variant: FaultSpec, when_ms: Range<u64>) -> FaultRecord {
     FaultRecord {
         id,
         kind: variant.kind().name().into(),
-        variant: variant.name().into(),
+        variant: variant.name(),
         nodes: vec!["n2".into()],
         start_asked_ns: Some(when_ms.start * MS),
         start_ns: when_ms.start * MS,
