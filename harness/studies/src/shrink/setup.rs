@@ -62,7 +62,8 @@ impl Setup {
     /// Its options, if its schedule is in this file.
     pub(crate) fn options(&self, schedule: Option<PathBuf>) -> Options {
         Options {
-            schedule,
+            // A control defines its own faults.
+            schedule: schedule.filter(|_| self.options.control.is_none()),
             time_limit: Some(self.time_limit),
             ..self.options.clone()
         }
