@@ -1,15 +1,16 @@
 //! The input data of a run's report.
 
-use splitbrain_checker::history::{History, OpIndex};
+use splitbrain_checker::history::OpIndex;
 
 use crate::faults::{self, Band};
 use crate::messages::Diagram;
 use crate::results::{NemesisEvent, RunResults};
+use splitbrain_check::Operations;
 
 /// How stale one read was. Both figures are provable lower bounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct ReadStaleness {
-    /// The read, by its position in [`History::ops`].
+    /// The read, by its position in [`Operations::ops`].
     pub op_index: OpIndex,
     /// How many newer versions of the key had been exhibited before the read was invoked.
     pub versions_behind: u64,
@@ -37,7 +38,7 @@ pub struct RunData<'a> {
     /// What the run found.
     pub results: &'a RunResults,
     /// The ops.
-    pub history: &'a History,
+    pub history: &'a Operations,
     /// A description of each op. Empty for register ops, whose text is derived from the history.
     pub texts: &'a [String],
     /// The nemesis events, including the observed roles of the nodes.
@@ -64,7 +65,7 @@ impl<'a> RunData<'a> {
 
     /// A run without any other data.
     #[must_use]
-    pub fn new(results: &'a RunResults, history: &'a History) -> Self {
+    pub fn new(results: &'a RunResults, history: &'a Operations) -> Self {
         Self {
             title: "",
             started: "",

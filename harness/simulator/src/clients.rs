@@ -23,6 +23,7 @@ use crate::history::{Buffer, Event, Response};
 use crate::load::response::{interpret, perform};
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Placement, Request, Thread};
+use splitbrain_check::OpKind;
 
 /// The interval between a client's final operations. It is short, because there may be many reads.
 const LAST_PAUSE_US: u64 = 1_000;
@@ -265,18 +266,18 @@ impl<M> SimClients<M> {
             let lease_ms = request["lease_ms"].as_u64().unwrap_or_default();
             self.held.insert(request["key"].to_string(), (*token, lease_ms));
         }
-        let body = match (answer, form, op.action()) {
+        let body = match (answer, form, op.kind()) {
             (ServiceResponse::Steps(results), Some(form), _) => ReplyBody::Other(form.answer(results)),
             (answer @ ServiceResponse::Malformed, ..)
             | (answer @ ServiceResponse::Refused(_), Some(_), _)
-            | (answer @ ServiceResponse::Value { .. }, None, Action::Read)
-            | (answer @ ServiceResponse::Written { .. }, None, Action::Write { .. })
+            | (answer @ ServiceResponse::Value { .. }, None, OpKind::Read)
+            | (answer @ ServiceResponse::Written { .. }, None, OpKind::Write)
             | (
                 answer @ (ServiceResponse::Swapped { .. }
                 | ServiceResponse::Mismatch { .. }
                 | ServiceResponse::Missing),
                 None,
-                Action::Cas { .. },
+                OpKind::Cas,
             ) => answer.into(),
             // A Byzantine node sent the response to another request, so the outcome is unknown.
             _ => {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use splitbrain_checker::history::{Action, History, Key, Op, Value};
+use splitbrain_checker::history::{Action, Key, Value};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Failure, RandomSource, Script, ScriptedFault, SimConfig, TimedFault};
 
@@ -12,6 +12,7 @@ use super::client_config::ClientConfig;
 use super::recording::{GeneratedOps, Invocation};
 use super::seeds::{Campaign, RunResult, SeedFailure};
 use crate::workload::{Placement, Request};
+use splitbrain_check::{Operation, Operations};
 
 /// The latest time at which faults may heal: one hour of virtual time.
 const HEAL_US_MAX: u64 = 3_600_000_000;
@@ -336,9 +337,9 @@ impl<'a> Replayer<'a> {
 }
 
 /// The requests of a register history. Each of the `threads` threads is one client.
-fn register_requests(history: &History, threads: usize) -> Vec<ScriptedRequest> {
-    let request = |op: &Op| {
-        let (write, in_place_of) = match op.action {
+fn register_requests(history: &Operations, threads: usize) -> Vec<ScriptedRequest> {
+    let request = |op: &Operation| {
+        let (write, in_place_of) = match op.register?.action {
             Action::Read => (None, None),
             Action::Write { value } => (Some(value.0), None),
             Action::Cas { from, to } => (Some(to.0), Some(from.0)),

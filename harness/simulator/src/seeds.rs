@@ -8,7 +8,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::Verdict;
-use splitbrain_checker::history::History;
 use splitbrain_consensus::sim::{Failure, Nemesis, Outcome, SimConfig, features};
 use splitbrain_reports::results::Counterexample;
 
@@ -19,6 +18,7 @@ use super::recording::Invocation;
 use super::recording::Recording;
 use super::verdict::{CheckedHistory, check};
 use crate::config::unpromised;
+use splitbrain_check::Operations;
 
 thread_local! {
     /// Where this thread last panicked.
@@ -56,7 +56,7 @@ pub enum SeedFailure {
 /// The result of a simulated run.
 pub(super) struct RunResult {
     pub(super) outcome: Outcome,
-    pub(super) history: History,
+    pub(super) history: Operations,
     /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,

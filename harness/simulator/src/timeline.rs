@@ -1,6 +1,6 @@
 //! Prints a small simulated run event by event.
 
-use splitbrain_checker::history::{History, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::ScriptedFault;
 
@@ -8,6 +8,9 @@ use super::report::{anomaly, what};
 use super::scenario::{Replayer, Scenario};
 use super::seeds::{RunResult, SeedFailure};
 use crate::output::{self, Table};
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// One row of the timeline.
 struct TimelineEvent {
@@ -115,12 +118,12 @@ fn events(replayer: &Replayer<'_>, scenario: &Scenario, run_result: &RunResult) 
 }
 
 /// Describes an operation, its node and its outcome. `text` is its description for workloads other than registers.
-fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
+fn describe_op(history: &Operations, op: &Operation, text: Option<&String>) -> String {
     let node = op
         .node
         .map_or_else(String::new, |node| history.nodes[usize::from(node.0)].clone());
-    let mode = match (op.action, op.read_mode) {
-        (splitbrain_checker::history::Action::Read, Some(mode)) => {
+    let mode = match (op.kind, op.read_mode) {
+        (OpKind::Read, Some(mode)) => {
             format!(" by {}", history.read_modes[usize::from(mode.0)])
         }
         _ => String::new(),
@@ -130,9 +133,9 @@ fn describe_op(history: &History, op: &Op, text: Option<&String>) -> String {
         Outcome::Fail => " (refused)",
         Outcome::Info => " (no response)",
     };
-    match text {
-        Some(text) => format!("to {node}{mode}: {text}{outcome}"),
-        None => format!("to {node}{mode}, key {}: {}{outcome}", op.key.0, op.describe()),
+    match op.to_register() {
+        Some(op) => format!("to {node}{mode}, key {}: {}{outcome}", op.key.0, op.describe()),
+        None => format!("to {node}{mode}: {}{outcome}", text.map_or("", String::as_str)),
     }
 }
 

@@ -8,7 +8,7 @@ use splitbrain_check::Outcome;
 use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{History, HistoryBuilder, VersionScope};
+use splitbrain_checker::history::{HistoryBuilder, VersionScope};
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
 use super::client_config::ClientConfig;
@@ -18,14 +18,14 @@ use crate::check::claim_checker::Context;
 use crate::check::claims::groups;
 use crate::check::run_options;
 use crate::units::Span;
+use splitbrain_check::Operations;
 
 /// Simulated histories are short, so a check that takes this long is stuck.
 const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);
 
 /// The history of a run, with its verdict.
 pub(super) struct CheckedHistory {
-    /// The operations, with the fields that they share with register operations.
-    pub(super) history: History,
+    pub(super) history: Operations,
     /// A description of each operation, for workloads other than registers.
     pub(super) texts: Vec<String>,
     pub(super) invocations: Vec<Invocation>,
@@ -53,7 +53,7 @@ pub(super) fn check(
             let (header, places) = (recording.header.clone(), recording.places());
             let run = RunHistory::of_calls(Cow::Owned(imported), ops, header, &places, Path::new(NAME));
             assert_eq!(
-                run.history.ops.len(),
+                run.operations.ops.len(),
                 places.len(),
                 "every operation is recorded once"
             );
@@ -69,7 +69,7 @@ pub(super) fn check(
             RunHistory::of_registers(builder.finish())
         }
     };
-    let verdict = match is_checked && !run.history.ops.is_empty() {
+    let verdict = match is_checked && !run.operations.ops.is_empty() {
         true => first_violation(&run, client_config, claim),
         false => Verdict::Valid,
     };
@@ -79,7 +79,7 @@ pub(super) fn check(
             (verdict, _) => verdict,
         },
         texts: run.texts().into_owned(),
-        history: run.history,
+        history: run.operations,
         invocations: recording.invocations,
     }
 }
@@ -153,6 +153,7 @@ fn counterexample(finding: Outcome, read_mode: String, claim: &str) -> Counterex
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_checker::history::History;
     use splitbrain_checker::history::{CompletionDetails, Event, EventKind, Header, Outcome as OpOutcome};
     use splitbrain_checker::ongoing::Ongoing;
 
@@ -212,7 +213,7 @@ mod tests {
             let campaign = Campaign::new(named(system).unwrap(), mutant);
             for seed in 0..if mutant.is_some() { 16 } else { 4 } {
                 let (client_config, _) = campaign.generate(seed);
-                let events = events(&campaign.run(seed).history);
+                let events = events(&campaign.run(seed).history.to_registers().unwrap());
                 let mut builder = HistoryBuilder::new(&Header::default());
                 events.iter().for_each(|event| builder.push(event).unwrap());
                 let found = |history: History| match first_violation(

@@ -83,7 +83,7 @@ impl<'a> Run<'a> {
         let checked = check_claims(&self.test, &run, &self.options(args))?;
         Ok(Some((
             ops.model,
-            self.summarize(checked, run.history.ops.len(), args)?,
+            self.summarize(checked, run.operations.ops.len(), args)?,
         )))
     }
 
@@ -98,7 +98,7 @@ impl<'a> Run<'a> {
             return Ok(None);
         };
         let mut ops = 0;
-        let outcome = long.check(&self.options(args), &mut |part| ops += part.ops.len())?;
+        let outcome = long.check(&self.options(args), &mut |part| ops += part.operations.ops.len())?;
         if outcome.needs_whole() {
             return Ok(None);
         }
@@ -109,8 +109,8 @@ impl<'a> Run<'a> {
         if let Some(model) = self.model() {
             return Ok(Some((model, Format::ElleJson, summary)));
         }
-        if let Some(found) = &mut summary.counterexample {
-            found.answered = responders::in_folder(self.directory, &outcome.run.history, found, registry);
+        if let Some((found, history)) = summary.counterexample.as_mut().zip(outcome.run.registers()) {
+            found.answered = responders::in_folder(self.directory, history, found, registry);
         }
         let model = match self.test.header().model {
             DataModel::Register => BuiltIn::Register,

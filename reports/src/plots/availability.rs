@@ -1,7 +1,7 @@
 //! The availability plot: the fraction of `ok` ops at each node.
 
 use plotters::prelude::*;
-use splitbrain_checker::history::{Op, Outcome};
+use splitbrain_checker::history::Outcome;
 
 use super::Plot;
 use super::axis::Axis;
@@ -10,6 +10,7 @@ use super::frame::{self, Entry, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
+use splitbrain_check::Operation;
 
 /// The height of a node's strip in pixels.
 const STRIP: u32 = 34;
@@ -99,7 +100,7 @@ pub(super) fn plot(data: &PlotData<'_>) -> Plot {
     Plot::drawn(name, title, caption, svg)
 }
 
-fn clients_of<'a>(data: &PlotData<'a>, node: usize) -> impl Iterator<Item = &'a Op> {
+fn clients_of<'a>(data: &PlotData<'a>, node: usize) -> impl Iterator<Item = &'a Operation> {
     data.report
         .history
         .ops

@@ -1,9 +1,10 @@
 //! Groups ops into time windows, and finds outages at a finer resolution than the windows.
 
-use splitbrain_checker::history::{Op, Outcome};
+use splitbrain_checker::history::Outcome;
 
 use super::frame::PlotData;
 use crate::report::TimeRange;
+use splitbrain_check::Operation;
 
 /// The maximum number of windows in a plot, each about three pixels wide.
 const MAX_WINDOWS: u64 = 280;
@@ -55,12 +56,12 @@ impl Windows {
 }
 
 /// The timestamp of an op: its completion, or its invocation if no completion was recorded.
-pub(super) fn moment_ns(op: &Op) -> u64 {
+pub(super) fn moment_ns(op: &Operation) -> u64 {
     op.completed_ns.unwrap_or(op.invoked_ns)
 }
 
 /// Time from invocation to completion in milliseconds, where a completion was recorded.
-pub(super) fn latency_ms(op: &Op) -> Option<f64> {
+pub(super) fn latency_ms(op: &Operation) -> Option<f64> {
     op.completed_ns
         .map(|end| end.saturating_sub(op.invoked_ns) as f64 / 1e6)
 }
@@ -81,7 +82,7 @@ impl Outage {
 }
 
 /// The gaps between ok completions that are far longer than usual, from the first invocation to the last event.
-pub(super) fn outages<'a>(data: &PlotData<'_>, ops: impl Iterator<Item = &'a Op>) -> Vec<Outage> {
+pub(super) fn outages<'a>(data: &PlotData<'_>, ops: impl Iterator<Item = &'a Operation>) -> Vec<Outage> {
     let (mut first, mut last) = (u64::MAX, 0);
     let mut moments = Vec::new();
     for op in ops {

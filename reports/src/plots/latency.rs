@@ -1,7 +1,7 @@
 //! Latency: every op as a point, and quantiles over time.
 
 use plotters::prelude::*;
-use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 use splitbrain_checker::stats::quantile;
 
 use super::Plot;
@@ -13,6 +13,8 @@ use super::theme;
 use super::thin::{MAX_ORDINARY, Point, thin};
 use crate::format;
 use crate::timeline::refused;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
 
 /// The slowest `1 / OUTLIER_ONE_IN` of all `ok` ops are outliers, which downsampling must keep.
 const OUTLIER_ONE_IN: usize = 200;
@@ -70,15 +72,15 @@ pub(super) fn scatter(data: &PlotData<'_>) -> Plot {
     Plot::drawn(name, title, caption, svg)
 }
 
-/// The series of an op: its outcome, and its action (0 read, 1 write, 2 cas).
-type Class = (Outcome, u8);
+/// The series of an op: its outcome and its kind.
+type Class = (Outcome, OpKind);
 
-fn marker_style((outcome, action): Class) -> (Shape, RGBColor) {
-    match (outcome, action) {
-        (Outcome::Ok, 0) => (Shape::Dot, theme::OK),
-        (Outcome::Ok, 1) => (Shape::Square, theme::OK),
-        (Outcome::Ok, _) => (Shape::Triangle, theme::OK),
-        (Outcome::Fail, 0) => (Shape::Ring, theme::FAIL),
+fn marker_style((outcome, kind): Class) -> (Shape, RGBColor) {
+    match (outcome, kind) {
+        (Outcome::Ok, OpKind::Read) => (Shape::Dot, theme::OK),
+        (Outcome::Ok, OpKind::Write) => (Shape::Square, theme::OK),
+        (Outcome::Ok, OpKind::Cas) => (Shape::Triangle, theme::OK),
+        (Outcome::Fail, OpKind::Read) => (Shape::Ring, theme::FAIL),
         (Outcome::Fail, _) => (Shape::HollowSquare, theme::FAIL),
         (Outcome::Info, _) => (Shape::Cross, theme::INFO),
     }
@@ -93,17 +95,12 @@ fn points(data: &PlotData<'_>) -> Vec<Point<Class>> {
         .collect();
     slowest.sort_by(f64::total_cmp);
     let outlier = quantile(&slowest, 1.0 - 1.0 / OUTLIER_ONE_IN as f64).unwrap_or(f64::INFINITY);
-    let point = |op: &Op| {
+    let point = |op: &Operation| {
         let ms = latency_ms(op)?;
-        let action = match op.action {
-            Action::Read => 0,
-            Action::Write { .. } => 1,
-            Action::Cas { .. } => 2,
-        };
         Some(Point {
             x: data.span.seconds(op.invoked_ns),
             y: decade(ms),
-            class: (op.outcome, action),
+            class: (op.outcome, op.kind),
             keep: op.outcome == Outcome::Info || refused(op) || ms > outlier,
         })
     };

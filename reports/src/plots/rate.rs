@@ -1,7 +1,7 @@
 //! The throughput plot: ops per second by outcome.
 
 use plotters::prelude::*;
-use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 
 use super::Plot;
 use super::axis::Axis;
@@ -10,6 +10,8 @@ use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
 
 /// The series: ok by action, then all fail, all info.
 const SERIES: [(&str, RGBColor, u32); 5] = [
@@ -20,11 +22,11 @@ const SERIES: [(&str, RGBColor, u32); 5] = [
     ("info", theme::INFO, 2),
 ];
 
-fn series_of(op: &Op) -> usize {
-    match (op.outcome, op.action) {
-        (Outcome::Ok, Action::Read) => 0,
-        (Outcome::Ok, Action::Write { .. }) => 1,
-        (Outcome::Ok, Action::Cas { .. }) => 2,
+fn series_of(op: &Operation) -> usize {
+    match (op.outcome, op.kind) {
+        (Outcome::Ok, OpKind::Read) => 0,
+        (Outcome::Ok, OpKind::Write) => 1,
+        (Outcome::Ok, OpKind::Cas) => 2,
         (Outcome::Fail, _) => 3,
         (Outcome::Info, _) => 4,
     }

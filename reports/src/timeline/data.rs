@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use splitbrain_checker::history::{Action, Op, Outcome};
+use splitbrain_checker::history::{Action, Outcome};
 
 use super::columns::{Column, PackedColumn};
 use super::lanes::Lanes;
@@ -12,6 +12,8 @@ use crate::faults::{self, RoleSpan};
 use crate::format::shorten;
 use crate::report::{ReadStaleness, RunData, TimeRange};
 use crate::results::RunResults;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
 
 /// The approximate character budget for the texts of all ops, and the limits for a single op.
 const TEXT_CHARS: usize = 3_000_000;
@@ -191,18 +193,23 @@ fn columns(
 
 impl Columns {
     /// Appends the columns that depend only on the op.
-    fn push_op(&mut self, op: &Op) {
-        let (action, argument, replacement) = match op.action {
-            Action::Read => (0, 0, 0),
-            Action::Write { value } => (1, value.0, 0),
-            Action::Cas { from, to } => (2, from.0, to.0),
+    fn push_op(&mut self, op: &Operation) {
+        let action = match op.kind {
+            OpKind::Read => 0,
+            OpKind::Write => 1,
+            OpKind::Cas => 2,
+        };
+        let (argument, replacement) = match op.register.map(|it| it.action) {
+            Some(Action::Write { value }) => (value.0, 0),
+            Some(Action::Cas { from, to }) => (from.0, to.0),
+            Some(Action::Read) | None => (0, 0),
         };
         let outcome = match op.outcome {
             Outcome::Ok => 0,
             Outcome::Fail => 1,
             Outcome::Info => 2,
         };
-        let (observed, value) = match op.observed {
+        let (observed, value) = match op.observed() {
             None => (0, 0),
             Some(None) => (flag::NIL, 0),
             Some(Some(value)) => (flag::OBSERVED, value.0),
@@ -218,7 +225,8 @@ impl Columns {
         self.replacement.push_signed(replacement);
         self.observed.push_signed(value);
         self.process.push(op.process.0);
-        self.version.push_option(op.version.map(|version| version.0));
+        self.version
+            .push_option(op.register.and_then(|it| it.version).map(|version| version.0));
         self.mode.push_option(op.read_mode.map(|mode| u64::from(mode.0)));
         self.node.push_option(op.node.map(|node| u64::from(node.0)));
         self.served_by

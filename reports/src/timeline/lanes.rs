@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_checker::history::{History, Op};
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// Which lane each op is on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,8 +21,8 @@ pub(crate) struct Lanes {
 impl Lanes {
     /// The lanes of `ops`. Appends to `nodes` any missing node that received an op.
     pub(crate) fn new<'a>(
-        history: &History,
-        ops: impl Iterator<Item = &'a Op> + Clone,
+        history: &Operations,
+        ops: impl Iterator<Item = &'a Operation> + Clone,
         concurrency: u64,
         nodes: &mut Vec<String>,
     ) -> Self {
@@ -49,14 +50,14 @@ impl Lanes {
     }
 
     /// The node and the client of an op.
-    fn place(&self, op: &Op) -> (usize, u64) {
+    fn place(&self, op: &Operation) -> (usize, u64) {
         let node = op.node.and_then(|node| self.places.get(&node.0));
         let client = op.process.0.checked_rem(self.concurrency).unwrap_or(op.process.0);
         (node.copied().unwrap_or(self.unknown), client)
     }
 
     /// The lane of one of the ops.
-    pub(crate) fn of(&self, op: &Op) -> usize {
+    pub(crate) fn of(&self, op: &Operation) -> usize {
         let place = self.place(op);
         self.lanes.partition_point(|lane| *lane < place)
     }
@@ -79,20 +80,20 @@ impl Lanes {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Action, Key, NodeName, Outcome, ProcessId};
+    use splitbrain_check::OpKind;
+    use splitbrain_checker::history::{Key, NodeName, Outcome, ProcessId};
 
     use super::*;
 
-    fn op(process: u64, node: Option<u16>) -> Op {
-        Op {
+    fn op(process: u64, node: Option<u16>) -> Operation {
+        Operation {
             process: ProcessId(process),
             key: Key(0),
-            action: Action::Read,
+            kind: OpKind::Read,
             outcome: Outcome::Ok,
             invoked_ns: 0,
             completed_ns: None,
-            observed: None,
-            version: None,
+            register: None,
             read_mode: None,
             node: node.map(NodeName),
             served_by: None,
@@ -103,9 +104,9 @@ mod tests {
 
     #[test]
     fn each_op_is_under_the_node_that_received_it() {
-        let history = History {
+        let history = Operations {
             nodes: ["n1", "n2", "late"].map(str::to_owned).to_vec(),
-            ..History::default()
+            ..Operations::default()
         };
         // Client 0 stays on n2, also as process 3. Client 1 moves from n1 to a node that joined later. Client
         // 2 has no recorded node.

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 
 use crate::report::{ReadStaleness, RunData};
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// The maximum number of ops embedded in a page. They take about 3 MB.
 pub(crate) const MAX_OPS: usize = 100_000;
@@ -86,11 +88,11 @@ pub(crate) fn select(report: &RunData<'_>, limit: usize) -> Selection {
 }
 
 /// Whether the op failed for a reason other than a cas mismatch, which is a normal result.
-pub(crate) fn refused(op: &Op) -> bool {
-    op.outcome == Outcome::Fail && op.observed.is_none()
+pub(crate) fn refused(op: &Operation) -> bool {
+    op.outcome == Outcome::Fail && op.observed().is_none()
 }
 
-fn positions(history: &History, keep: impl Fn(&Op) -> bool) -> Vec<usize> {
+fn positions(history: &Operations, keep: impl Fn(&Operation) -> bool) -> Vec<usize> {
     history
         .ops
         .iter()
@@ -108,7 +110,7 @@ pub(crate) fn evenly<T: Copy>(items: &[T], room: usize) -> Vec<T> {
     (0..room).map(|at| items[at * items.len() / room]).collect()
 }
 
-fn stale_reads(history: &History, staleness: &[ReadStaleness]) -> Vec<usize> {
+fn stale_reads(history: &Operations, staleness: &[ReadStaleness]) -> Vec<usize> {
     let rows: BTreeSet<usize> = staleness
         .iter()
         .filter(|read| read.is_stale())
@@ -126,7 +128,7 @@ fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
     let mutators: Vec<usize> = of_key
         .iter()
         .copied()
-        .filter(|&at| !matches!(report.history.ops[at].action, Action::Read))
+        .filter(|&at| !report.history.ops[at].is_read())
         .collect();
     let mut rows = BTreeSet::new();
     for op in &counterexample.ops {
@@ -146,7 +148,7 @@ fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
     rows.into_iter().collect()
 }
 
-fn outliers(history: &History) -> Vec<usize> {
+fn outliers(history: &Operations) -> Vec<usize> {
     let latency = |at: &usize| {
         let op = &history.ops[*at];
         op.completed_ns
@@ -162,21 +164,21 @@ fn outliers(history: &History) -> Vec<usize> {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_check::OpKind;
     use splitbrain_checker::history::{Key, OpIndex, ProcessId};
 
     use super::*;
     use crate::results::{Counterexample, CounterexampleOp, LatencyMs, OpCounts, RunResults, RunVerdict};
 
-    fn op(at: u64, outcome: Outcome, latency_ns: u64) -> Op {
-        Op {
+    fn op(at: u64, outcome: Outcome, latency_ns: u64) -> Operation {
+        Operation {
             process: ProcessId(at % 4),
             key: Key(at % 3),
-            action: Action::Read,
+            kind: OpKind::Read,
             outcome,
             invoked_ns: at * 1_000,
             completed_ns: Some(at * 1_000 + latency_ns),
-            observed: None,
-            version: None,
+            register: None,
             read_mode: None,
             node: None,
             served_by: None,
@@ -239,7 +241,7 @@ mod tests {
         }
     }
 
-    fn selected(history: &History, staleness: &[ReadStaleness], limit: usize) -> Selection {
+    fn selected(history: &Operations, staleness: &[ReadStaleness], limit: usize) -> Selection {
         let report = RunData {
             diagram: None,
             title: "",
@@ -258,16 +260,16 @@ mod tests {
         select(&report, limit)
     }
 
-    fn history() -> History {
+    fn history() -> Operations {
         let ops = (0..10_000).map(|at| match at {
             7_777 => op(at, Outcome::Ok, 900_000_000),
             at if at % 500 == 1 => op(at, Outcome::Info, 5_000),
             at if at % 250 == 2 => op(at, Outcome::Fail, 5_000),
             at => op(at, Outcome::Ok, 100 + at % 7),
         });
-        History {
+        Operations {
             ops: ops.collect(),
-            ..History::default()
+            ..Operations::default()
         }
     }
 

@@ -8,6 +8,7 @@ use splitbrain_reports::plot_run;
 use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
 
 use crate::sample_run;
+use splitbrain_check::Operation;
 
 /// The page without its embedded scripts and styles.
 fn without_assets(page: &str) -> String {
@@ -285,7 +286,7 @@ fn widest() -> Op {
 #[test]
 fn absurd_histories_do_not_panic() {
     let mut run = sample_run::empty();
-    run.history.ops = vec![
+    let ops = [
         widest(),
         Op {
             invoked_ns: 0,
@@ -294,6 +295,7 @@ fn absurd_histories_do_not_panic() {
         },
         widest(),
     ];
+    run.history.ops = ops.iter().map(Operation::from).collect();
     run.results.latency_ms.p50 = f64::NAN;
     run.results.load_seconds = f64::INFINITY;
     let page = run_page(&run.report());

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::sample_run::run_page;
 use serde_json::{Value, json};
-use splitbrain_checker::history::{NodeName, Op, Outcome};
+use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_reports::check::{CheckReport, CheckedOp};
 use splitbrain_reports::messages::{Diagram, Message};
 use splitbrain_reports::results::ClaimVerdict;
@@ -12,6 +12,7 @@ use splitbrain_reports::{RunData, check_page};
 
 use crate::browser;
 use crate::sample_run;
+use splitbrain_check::Operation;
 
 const MARKUP: &str = "\"'`></title></script><script>window.injected=1</script><img src=x onerror=window.injected=2>--!>\u{2028}";
 
@@ -126,7 +127,8 @@ fn clients_are_below_the_nodes_that_they_ask() {
     let page = directory.path().join("report.html");
     let mut run = sample_run::run(7, 3_000);
     // The client of n1 that is process 0 goes to n3 after half of the time.
-    let moves = |op: &&mut Op| op.process.0.is_multiple_of(run.concurrency) && op.invoked_ns > 10_000_000_000;
+    let moves =
+        |op: &&mut Operation| op.process.0.is_multiple_of(run.concurrency) && op.invoked_ns > 10_000_000_000;
     for op in run.history.ops.iter_mut().filter(moves) {
         op.node = Some(NodeName(2));
     }

@@ -22,6 +22,7 @@ use crate::history::{Tally, seconds_between};
 use crate::recording::{Facts, ModelCheck};
 use crate::report::write::count_ops;
 use crate::store::RunDirectory;
+use splitbrain_check::Operations;
 
 /// What the history of a run shows.
 #[derive(Default)]
@@ -55,11 +56,14 @@ pub(super) fn examine(
     errors: &mut Vec<String>,
 ) -> Result<Examined> {
     let mut examined = Examined {
-        run: RunHistory::of_registers(History {
-            nodes: plan.all_nodes(),
-            read_modes: plan.read_mode_names(),
-            ..History::default()
-        }),
+        run: RunHistory::without_values(
+            Operations {
+                nodes: plan.all_nodes(),
+                read_modes: plan.read_mode_names(),
+                ..Operations::default()
+            },
+            Vec::new(),
+        ),
         checked: Checked::empty(plan),
         events: count_events(plan, directory),
         versions: plan.versions()?,
@@ -91,7 +95,7 @@ pub(super) fn count_events(plan: &Plan, directory: &RunDirectory) -> u64 {
 /// Checks the history with the model program of `plan`. It is `None` if the history is empty or unreadable, which [`examine`] reports.
 pub(crate) fn check_with_program(plan: &Plan, directory: &RunDirectory, facts: &Facts) -> Option<ModelCheck> {
     let run = RunHistory::read(plan, &directory.history()).ok()?;
-    let checked = (!run.history.ops.is_empty()).then(|| check_claims(plan, &run, &limits(plan, facts)))?;
+    let checked = (!run.operations.ops.is_empty()).then(|| check_claims(plan, &run, &limits(plan, facts)))?;
     Some(
         checked
             .map(|it| (it.claims, it.counterexample))
@@ -137,7 +141,7 @@ impl Examined {
         if let Some(long) = Long::for_run(plan, &file, self.events.div_ceil(2)) {
             let started = Instant::now();
             let outcome = long.check(&limits(plan, facts), &mut |part| {
-                self.count(part, load_end_ns, &faults);
+                self.count(&part.operations, load_end_ns, &faults);
                 self.count_lost_writes(plan, part);
             });
             let outcome = outcome.map_err(unchecked)?;
@@ -157,7 +161,7 @@ impl Examined {
                 return Ok(());
             }
         };
-        self.count(&run.history, load_end_ns, &faults);
+        self.count(&run.operations, load_end_ns, &faults);
         self.run = run;
         let started = Instant::now();
         self.checked = match facts.model_check.clone() {
@@ -174,7 +178,7 @@ impl Examined {
         Ok(())
     }
 
-    fn count(&mut self, part: &History, load_end_ns: u64, faults: &[FaultRecord]) {
+    fn count(&mut self, part: &Operations, load_end_ns: u64, faults: &[FaultRecord]) {
         self.served.count(part, load_end_ns, faults);
         // `complete` divides by the duration of the load, which may not be known yet.
         count_ops(&mut self.counts, part, 1.0, load_end_ns);
@@ -187,8 +191,8 @@ impl Examined {
             .fold(self.last_invocation_ns, u64::max);
     }
 
-    fn count_lost_writes(&mut self, plan: &Plan, part: &History) {
-        if plan.ops().is_none() {
+    fn count_lost_writes(&mut self, plan: &Plan, part: &RunHistory<'_>) {
+        if let Some(part) = part.registers() {
             let (more, all) = (
                 self.find_lost_writes(plan, part),
                 self.lost.get_or_insert_default(),
@@ -215,7 +219,7 @@ impl Examined {
         if self.shortage.is_none() {
             return;
         }
-        if self.run.history.ops.is_empty() {
+        if self.run.operations.ops.is_empty() {
             claims
                 .iter_mut()
                 .for_each(|claim| memory::SHORTAGE.clone_into(&mut claim.reason));
@@ -236,9 +240,8 @@ impl Examined {
 
     /// The acknowledged writes of registers that were lost.
     pub(super) fn lost_writes(&self, plan: &Plan) -> Lost {
-        self.lost
-            .clone()
-            .unwrap_or_else(|| self.find_lost_writes(plan, &self.run.history))
+        let of_all = || Some(self.find_lost_writes(plan, self.run.registers()?));
+        self.lost.clone().or_else(of_all).unwrap_or_default()
     }
 
     fn find_lost_writes(&self, plan: &Plan, history: &History) -> Lost {

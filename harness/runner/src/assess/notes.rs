@@ -130,7 +130,7 @@ fn statistics(run: &Recording) -> Vec<String> {
             &run.faults,
         ));
     }
-    if examined.shortage.is_none() && !examined.run.history.origin.is_empty() {
+    if examined.shortage.is_none() && !examined.run.operations.origin.is_empty() {
         notes.push(match plan.ops() {
             None => "all ops were checked, a few keys at a time; the timeline and the plots show a sample of them",
             Some(_) => "all ops were checked; the timeline and the plots show a sample of them",

@@ -18,6 +18,7 @@ use crate::history::read_nemesis;
 use crate::recording::Facts;
 use crate::report::messages::{Journals, Summary};
 use crate::store::RunDirectory;
+use splitbrain_check::Operations;
 use splitbrain_systems::TestedSystem;
 
 /// All that was recorded of a run, with its history checked.
@@ -84,9 +85,14 @@ impl Recording {
         Ok(run)
     }
 
-    /// The history, or a sample of a long one.
-    pub(crate) fn history(&self) -> &History {
-        &self.examined.run.history
+    /// Its operations, or a sample of those of a long run.
+    pub(crate) fn operations(&self) -> &Operations {
+        &self.examined.run.operations
+    }
+
+    /// The same for the checkers of registers, if that is its workload.
+    pub(super) fn registers(&self) -> Option<&History> {
+        self.examined.run.registers()
     }
 
     /// Whether a signal, a violation or a slow host ended it before its schedule did.

@@ -68,12 +68,12 @@ pub(super) fn measurements(run: &Recording) -> RunResults {
 /// The counterexample, with the nodes that served the operations of a register.
 fn counterexample(run: &Recording) -> Option<Counterexample> {
     let mut found = run.examined.checked.counterexample.clone()?;
-    if run.plan.ops().is_none() {
+    if let Some(history) = run.registers() {
         let (era, roles) = (
             run.system.properties().era,
             run.plan.without_other_groups(&run.nemesis),
         );
-        found.answered = Scene::new(&run.plan, era, run.history(), &run.faults, &roles).describe(&found);
+        found.answered = Scene::new(&run.plan, era, history, &run.faults, &roles).describe(&found);
     }
     Some(found)
 }

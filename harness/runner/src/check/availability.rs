@@ -2,11 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_service::wire::ErrorCode;
 
 use crate::config::availability::Availability;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// A request that has waited this long when a fault is healed was blocked by it, and was not merely slow.
 const BLOCKED_NS: u64 = 500_000_000;
@@ -28,15 +31,14 @@ pub(crate) struct Served {
 
 impl Served {
     /// Counts the requests of a history, or of a part of it. A compare-and-set that finds another value has succeeded as a request.
-    pub(crate) fn count(&mut self, history: &History, load_end_ns: u64, faults: &[FaultRecord]) {
+    pub(crate) fn count(&mut self, history: &Operations, load_end_ns: u64, faults: &[FaultRecord]) {
         let mismatches = [ErrorCode::KEY_DOES_NOT_EXIST.0, ErrorCode::PRECONDITION_FAILED.0].map(Some);
-        let is_ok = |op: &&Op| {
-            op.outcome == Outcome::Ok
-                || (matches!(op.action, Action::Cas { .. }) && mismatches.contains(&op.error))
+        let is_ok = |op: &&Operation| {
+            op.outcome == Outcome::Ok || (op.kind == OpKind::Cas && mismatches.contains(&op.error))
         };
         let ops = history.ops.iter().filter(|op| op.invoked_ns <= load_end_ns);
         self.ok += ops.clone().filter(is_ok).count();
-        let is_blocked = |op: &&Op| {
+        let is_blocked = |op: &&Operation| {
             let waited = op.invoked_ns + BLOCKED_NS..=op.end_ns();
             let spans = |fault: &FaultRecord| {
                 let end_ns = fault.in_force_ns().end;

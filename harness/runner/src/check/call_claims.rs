@@ -10,16 +10,17 @@ use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{History, Op, ReadModeId};
+use splitbrain_checker::history::ReadModeId;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claim_checker::{ClaimChecker, Context};
 use super::leases::Tolerance;
-use super::run_history;
+use super::run_history::{self, WorkloadCalls};
 use crate::failure::Result;
 use crate::output;
 use crate::workload::ops::{EVENTUAL, Effect};
 use crate::workload::{Model, Ops};
+use splitbrain_check::{Operation, Operations};
 
 /// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
 pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
@@ -87,23 +88,39 @@ pub(super) fn finding(ops: &Ops, mut result: Outcome, calls: &[Call], positions:
 }
 
 pub(super) struct CallClaims<'a> {
-    pub(super) imported: &'a Imported,
-    pub(super) calls: &'a [Call],
+    imported: &'a Imported,
+    calls: &'a [Call],
     /// The same operations in the same order, with their read modes.
-    pub(super) history: &'a History,
-    pub(super) ops: &'a Ops,
-    /// The name of the history in error messages.
-    pub(super) file: &'a Path,
-    pub(super) context: Context<'a>,
-    pub(super) leases: Option<Tolerance>,
+    operations: &'a Operations,
+    ops: &'a Ops,
+    file: &'a Path,
+    context: Context<'a>,
+    leases: Option<Tolerance>,
 }
 
-impl CallClaims<'_> {
+impl<'a> CallClaims<'a> {
+    pub(super) fn new(
+        values: &'a WorkloadCalls<'_>,
+        operations: &'a Operations,
+        context: Context<'a>,
+    ) -> Self {
+        let unlimited = || context.has_clock_faults.then(Tolerance::unlimited);
+        Self {
+            imported: &values.imported,
+            calls: run_history::calls(&values.imported),
+            operations,
+            ops: values.ops,
+            file: &values.file,
+            context,
+            leases: (values.leases.clone().or_else(unlimited)).filter(|_| values.ops.model.has_leases()),
+        }
+    }
+
     /// All updates and the reads of these modes, each with its index in the whole history.
     fn part(&self, modes: &[usize]) -> (Cow<'_, Calls>, Vec<u32>) {
-        let is_included = |(call, op): &(&Call, &Op)| is_selected(self.ops, call, op.read_mode, modes);
+        let is_included = |(call, op): &(&Call, &Operation)| is_selected(self.ops, call, op.read_mode, modes);
         let kept = (0..)
-            .zip(self.calls.iter().zip(&self.history.ops))
+            .zip(self.calls.iter().zip(&self.operations.ops))
             .filter(|(_, both)| is_included(both));
         let indices: Vec<u32> = kept.map(|(at, _)| at).collect();
         let whole = run_history::content(self.imported);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use splitbrain_check::{CheckOptions, Outcome};
-use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome};
+use splitbrain_checker::history::{History, Outcome as OpOutcome};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, LatencyMs, StalenessFigures};
 
@@ -12,6 +12,7 @@ use super::claim_checker::{ClaimChecker, Context};
 use super::register_claims::RegisterClaims;
 use crate::config::plan::{JudgedMode, Plan};
 use crate::failure::Result;
+use splitbrain_check::{Operation, Operations};
 
 /// The claims of a run and their verdicts.
 #[derive(Clone, Debug, Default)]
@@ -80,7 +81,7 @@ pub fn groups<'a>(
 pub fn check_claims(plan: &Plan, run: &RunHistory<'_>, limits: &CheckOptions) -> Result<Checked> {
     check_claims_with(
         plan,
-        &run.history,
+        &run.operations,
         &*run.checker(context(plan)?),
         plan.ok_ops_min(),
         limits,
@@ -95,24 +96,23 @@ pub fn check_registers(plan: &Plan, history: &History, limits: &CheckOptions) ->
     if history.ops.is_empty() {
         return Ok(Checked::empty(plan));
     }
-    let checker = RegisterClaims::new(history, context(plan)?).without_measurements();
-    check_claims_with(plan, history, &checker, plan.ok_ops_min(), limits)
+    let operations = Operations::from(history);
+    let checker = RegisterClaims::new(history, &operations, context(plan)?).without_measurements();
+    check_claims_with(plan, &operations, &checker, plan.ok_ops_min(), limits)
 }
 
 /// The same with this `checker`. A claim holds only if `history`, which may be a sample, has `reads_min` reads of its
 /// mode.
 pub(super) fn check_claims_with(
     plan: &Plan,
-    history: &History,
+    history: &Operations,
     checker: &dyn ClaimChecker,
     reads_min: u64,
     limits: &CheckOptions,
 ) -> Result<Checked> {
     let report = |modes: &[usize], finding, limits: &CheckOptions| {
-        let is_read = |op: &&Op| {
-            let is_selected = op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()));
-            op.outcome == OpOutcome::Ok && op.action == Action::Read && is_selected
-        };
+        let is_read =
+            |op: &&Operation| op.outcome == OpOutcome::Ok && op.is_read() && op.has_read_mode(modes);
         let reads = history.ops.iter().filter(is_read).count() as u64;
         report(
             plan,
@@ -244,6 +244,7 @@ fn unknown_claim(plan: &Plan, mode: &JudgedMode, reason: String) -> Claim {
 #[cfg(test)]
 mod tests {
     use crate::config::registry::Registry;
+    use splitbrain_checker::history::{Action, Op};
     use splitbrain_checker::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
 
     use super::*;

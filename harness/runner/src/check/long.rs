@@ -5,7 +5,6 @@ use std::io::BufRead as _;
 use std::path::Path;
 
 use splitbrain_check::CheckOptions;
-use splitbrain_checker::history::History;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use super::claims::{Checked, check_claims, check_claims_with};
@@ -114,7 +113,7 @@ impl<'a> Long<'a> {
     ///
     /// # Errors
     /// If the history cannot be read, temporary files cannot be written, or a claim is unknown.
-    pub fn check(&self, limits: &CheckOptions, each: &mut dyn FnMut(&History)) -> Result<Outcome> {
+    pub fn check(&self, limits: &CheckOptions, each: &mut dyn FnMut(&RunHistory<'_>)) -> Result<Outcome> {
         let Some(streamed) = &self.streamed else {
             let parts = Parts {
                 load_end_ns: limits.run.and_then(|run| run.load_end_ns).unwrap_or(u64::MAX),
@@ -123,7 +122,13 @@ impl<'a> Long<'a> {
             return Ok(self.complete(parts.check(Some(limits), &[], each)?, limits));
         };
         let mut run = streamed.sample(self.ops, each)?;
-        let checked = check_claims_with(self.plan, &run.history, streamed, self.plan.ok_ops_min(), limits)?;
+        let checked = check_claims_with(
+            self.plan,
+            &run.operations,
+            streamed,
+            self.plan.ok_ops_min(),
+            limits,
+        )?;
         run.omitted.part = !streamed.out_of_memory().is_empty();
         let shown = checked
             .counterexample
@@ -167,7 +172,7 @@ impl<'a> Long<'a> {
     ///
     /// # Errors
     /// As for [`sample`](Self::sample).
-    pub fn requests(&self, each: &mut dyn FnMut(&History)) -> Result<()> {
+    pub fn requests(&self, each: &mut dyn FnMut(&RunHistory<'_>)) -> Result<()> {
         match &self.streamed {
             Some(streamed) => streamed.requests(each),
             None => self.sample(&[], each).map(drop),
@@ -181,7 +186,7 @@ impl<'a> Long<'a> {
     pub fn sample(
         &self,
         shown: &[CounterexampleOp],
-        each: &mut dyn FnMut(&History),
+        each: &mut dyn FnMut(&RunHistory<'_>),
     ) -> Result<RunHistory<'static>> {
         let Some(streamed) = &self.streamed else {
             let outcome = Parts::new(self.plan, self.file, self.ops).check(None, shown, each)?;

@@ -18,6 +18,7 @@ mod partition;
 mod register_claims;
 pub mod results;
 pub(crate) mod run_history;
+mod sample;
 pub mod sessions;
 mod stable_latency;
 mod streamed;

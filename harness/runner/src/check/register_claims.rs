@@ -16,6 +16,7 @@ use super::results;
 use super::sessions::{clients_moved, is_reportable};
 use crate::config::catalog;
 use crate::failure::Result;
+use splitbrain_check::Operations;
 
 /// The reason of a claim that had no chance to be violated.
 pub(super) fn too_few_reads(reads: u64) -> String {
@@ -24,15 +25,17 @@ pub(super) fn too_few_reads(reads: u64) -> String {
 
 pub(super) struct RegisterClaims<'a> {
     recorded: &'a History,
+    operations: &'a Operations,
     ordered: Ordered<'a>,
     context: Context<'a>,
     is_measured: bool,
 }
 
 impl<'a> RegisterClaims<'a> {
-    pub(super) fn new(recorded: &'a History, context: Context<'a>) -> Self {
+    pub(super) fn new(recorded: &'a History, operations: &'a Operations, context: Context<'a>) -> Self {
         Self {
             recorded,
+            operations,
             ordered: Ordered::new(recorded, context.versions, !context.is_user_system),
             context,
             is_measured: true,
@@ -129,7 +132,11 @@ impl ClaimChecker for RegisterClaims<'_> {
             return;
         }
         if has_enough_reads {
-            let strongest = strongest(&self.models(&part, limits), claim, clients_moved(&part, modes));
+            let strongest = strongest(
+                &self.models(&part, limits),
+                claim,
+                clients_moved(self.operations, modes),
+            );
             claim.strongest_model = strongest.map(|model| model.name().to_owned());
         }
         let measured = staleness(&part);

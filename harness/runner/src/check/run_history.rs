@@ -9,7 +9,7 @@ use splitbrain_check::abbreviate::shortened;
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
-    Header, History, Key, NodeName, Op, Problem, ProcessId, ReadError, ReadModeId, read_native,
+    Header, History, Key, NodeName, Problem, ProcessId, ReadError, ReadModeId, read_native,
 };
 
 use splitbrain_reports::ReadStaleness;
@@ -23,29 +23,49 @@ use crate::config::plan::Plan;
 use crate::store::compaction;
 use crate::workload::Ops;
 use crate::workload::ops::Effect;
+use splitbrain_check::{OpKind, Operation, Operations};
 
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// The read mode and the node of an operation, as far as they are known.
 pub type Place = (Option<ReadModeId>, Option<NodeName>);
 
-/// The history of a run.
+/// The history of a run, or a part or a sample of it.
 #[derive(Default)]
 pub struct RunHistory<'a> {
-    /// Its operations. Of those with JSON values, this has the process, times, outcome, node and read mode.
-    pub history: History,
+    /// Its operations.
+    pub operations: Operations,
     /// What was wrong with its file, a sentence each.
     pub warnings: Vec<String>,
-    /// If `history` is a sample of a long run, its stale reads, which it cannot show by itself.
+    /// If this is a sample, its stale reads, which it cannot show by itself.
     pub stale_reads: Option<Vec<ReadStaleness>>,
-    /// The operations with JSON values, their workload, and the name of their file.
-    imported: Option<(Cow<'a, Imported>, &'static Ops, PathBuf)>,
-    /// If `history` is a sample of operations with JSON values, their descriptions.
-    pub(super) sample_texts: Vec<String>,
-    /// If `history` is a sample of registers, what the check of its parts omitted.
+    /// If this is a sample of registers, what the check of its parts omitted.
     pub(super) omitted: Omitted,
+    values: Values<'a>,
+}
+
+/// The values of the operations, in the form that their checkers read.
+enum Values<'a> {
+    Registers(History),
+    Calls(WorkloadCalls<'a>),
+    /// Only a description of each operation, or nothing.
+    Texts(Vec<String>),
+}
+
+impl Default for Values<'_> {
+    fn default() -> Self {
+        Self::Texts(Vec::new())
+    }
+}
+
+/// Operations with JSON values.
+pub(super) struct WorkloadCalls<'a> {
+    pub(super) imported: Cow<'a, Imported>,
+    pub(super) ops: &'static Ops,
+    /// The name of the history in error messages.
+    pub(super) file: PathBuf,
     /// How clock faults may have shortened its leases.
-    leases: Option<Tolerance>,
+    pub(super) leases: Option<Tolerance>,
 }
 
 /// What the check of a long history omitted.
@@ -80,19 +100,35 @@ impl<'a> RunHistory<'a> {
     #[must_use]
     pub fn of_registers(history: History) -> Self {
         Self {
-            history,
+            operations: Operations::from(&history),
+            values: Values::Registers(history),
             ..Self::default()
         }
+    }
+
+    /// Operations that cannot be checked, because they have no values. `texts` describes each, or is empty.
+    pub(crate) fn without_values(operations: Operations, texts: Vec<String>) -> Self {
+        Self {
+            operations,
+            values: Values::Texts(texts),
+            ..Self::default()
+        }
+    }
+
+    /// Replaces the operations of a sample, with a description of each.
+    pub(super) fn replace_sample(&mut self, operations: Operations, texts: Vec<String>) {
+        (self.operations, self.values) = (operations, Values::Texts(texts));
     }
 
     /// Operations with JSON values, from a run of `plan`.
     #[must_use]
     pub fn of_run(imported: Cow<'a, Imported>, plan: &Plan, ops: &'static Ops, file: &Path) -> Self {
         let places: Vec<Place> = calls(&imported).iter().map(|call| place(call, plan)).collect();
-        Self {
-            leases: Tolerance::of_run(plan, file),
-            ..Self::of_calls(imported, ops, plan.header(), &places, file)
+        let mut run = Self::of_calls(imported, ops, plan.header(), &places, file);
+        if let Values::Calls(calls) = &mut run.values {
+            calls.leases = Tolerance::of_run(plan, file);
         }
+        run
     }
 
     /// Operations with JSON values, which were invoked at these places.
@@ -106,76 +142,101 @@ impl<'a> RunHistory<'a> {
     ) -> Self {
         let all = calls(&imported).iter().zip(places);
         Self {
-            history: History {
-                ops: all.map(|(call, place)| as_op(call, *place, ops)).collect(),
-                nodes: header.nodes,
-                read_modes: header.read_modes,
-                ..History::default()
+            operations: Operations {
+                ops: all.map(|(call, place)| operation(call, *place, ops)).collect(),
+                ..empty(header)
             },
             warnings: imported.warnings.iter().map(ToString::to_string).collect(),
-            imported: Some((imported, ops, file.to_owned())),
-            sample_texts: Vec::new(),
-            stale_reads: None,
-            omitted: Omitted::default(),
-            leases: None,
+            values: Values::Calls(WorkloadCalls {
+                imported,
+                ops,
+                file: file.to_owned(),
+                leases: None,
+            }),
+            ..Self::default()
+        }
+    }
+
+    /// Its form for the checkers of registers, if that is its workload.
+    #[must_use]
+    pub fn registers(&self) -> Option<&History> {
+        match &self.values {
+            Values::Registers(history) => Some(history),
+            Values::Calls(_) | Values::Texts(_) => None,
         }
     }
 
     /// Its requests to the system, for the figures of reads and writes. One that does both is listed once as each.
     #[must_use]
-    pub fn into_requests(mut self) -> History {
-        if let Some((imported, ops, _)) = &self.imported {
-            let all = std::mem::take(&mut self.history.ops)
-                .into_iter()
-                .zip(calls(imported));
-            self.history.ops = all.flat_map(|(op, call)| requests(op, call, ops)).collect();
-        }
-        self.history
+    pub fn into_requests(self) -> Self {
+        let Values::Calls(values) = &self.values else {
+            return self;
+        };
+        let all = self.operations.ops.iter().zip(calls(&values.imported));
+        let ops = all
+            .flat_map(|(op, call)| requests(*op, call, values.ops))
+            .collect();
+        Self::without_values(
+            Operations {
+                ops,
+                ..self.operations
+            },
+            Vec::new(),
+        )
     }
 
     /// A description of each operation that has a JSON value.
     #[must_use]
     pub fn texts(&self) -> Cow<'_, [String]> {
-        let Some((imported, ..)) = &self.imported else {
-            return Cow::Borrowed(&self.sample_texts);
-        };
         let text = |call| shortened(call, &[]).unwrap_or_else(|| call.to_string());
-        calls(imported).iter().map(text).collect()
+        match &self.values {
+            Values::Registers(_) => Cow::default(),
+            Values::Calls(values) => calls(&values.imported).iter().map(text).collect(),
+            Values::Texts(texts) => Cow::Borrowed(texts),
+        }
     }
 
     /// Its operations, if they have JSON values.
     #[cfg(test)]
     pub(super) fn calls(&self) -> Option<&Calls> {
-        content(&self.imported.as_ref()?.0)
+        let Values::Calls(values) = &self.values else {
+            return None;
+        };
+        content(&values.imported)
     }
 
     /// The stable latencies, if it is a history of a set that has all its reads.
     #[must_use]
     pub fn stable_latency(&self) -> Option<splitbrain_reports::results::StableLatencyMs> {
-        let (imported, ops, _) = self.imported.as_ref().filter(|(_, ops, _)| ops.model.is_set())?;
-        let is_read = |call: &Call| ops.effect_of(call) == Effect::Reads;
-        super::stable_latency::stable_latency(calls(imported), is_read)
+        match &self.values {
+            Values::Calls(values) if values.ops.model.is_set() => {
+                let is_read = |call: &Call| values.ops.effect_of(call) == Effect::Reads;
+                super::stable_latency::stable_latency(calls(&values.imported), is_read)
+            }
+            _ => None,
+        }
     }
 
     /// What checks claims on it.
+    ///
+    /// # Panics
+    /// If it is a sample or a list of requests, which has no values.
     #[must_use]
     pub fn checker<'s>(&'s self, context: Context<'s>) -> Box<dyn ClaimChecker + 's> {
-        match &self.imported {
-            None => Box::new(RegisterClaims::new(&self.history, context)),
-            Some((imported, ops, file)) => Box::new(CallClaims {
-                imported,
-                calls: calls(imported),
-                history: &self.history,
-                ops,
-                file,
-                leases: self
-                    .leases
-                    .clone()
-                    .or_else(|| context.has_clock_faults.then(Tolerance::unlimited))
-                    .filter(|_| ops.model.has_leases()),
-                context,
-            }),
+        match &self.values {
+            Values::Registers(history) => Box::new(RegisterClaims::new(history, &self.operations, context)),
+            Values::Calls(values) => Box::new(CallClaims::new(values, &self.operations, context)),
+            Values::Texts(_) => unreachable!("operations without values are not checked"),
         }
+    }
+}
+
+/// No operations, with the names of `header`.
+pub(crate) fn empty(header: Header) -> Operations {
+    Operations {
+        nodes: header.nodes,
+        read_modes: header.read_modes,
+        ..Operations::default()
     }
 }
 
@@ -203,7 +264,7 @@ pub(super) fn content(read: &Imported) -> Option<&Calls> {
     }
 }
 
-fn calls(read: &Imported) -> &[Call] {
+pub(super) fn calls(read: &Imported) -> &[Call] {
     content(read).map_or(&[], |whole| &whole.calls)
 }
 
@@ -233,10 +294,9 @@ fn process(call: &Call) -> u64 {
         .unwrap_or(0)
 }
 
-/// What evidence, figures and plots need of an op.
-pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
-    let action = ops.effect_of(call).as_action();
-    Op {
+/// The operation that a call records.
+pub(super) fn operation(call: &Call, (read_mode, node): Place, ops: &Ops) -> Operation {
+    Operation {
         process: ProcessId(process(call)),
         key: Key(call
             .key
@@ -244,17 +304,16 @@ pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
             .and_then(Datum::as_int)
             .and_then(|key| u64::try_from(key).ok())
             .unwrap_or(0)),
-        action,
+        kind: ops.effect_of(call).into(),
         outcome: call.outcome,
         invoked_ns: call.invoked_ns,
         completed_ns: call.completed_ns,
-        observed: None,
-        version: None,
+        register: None,
         read_mode,
         node,
         served_by: None,
         term: None,
-        // An error with a code is recorded as `CODE: TEXT`.
+        // The history format records an error with a code as `CODE: TEXT`.
         error: call
             .error
             .as_ref()
@@ -263,8 +322,8 @@ pub(super) fn as_op(call: &Call, (read_mode, node): Place, ops: &Ops) -> Op {
     }
 }
 
-/// The read and the write that `op`, the form of `call` that [`as_op`] returns, requests from the system.
-pub(super) fn requests(op: Op, call: &Call, ops: &Ops) -> Vec<Op> {
+/// The read and the write that the [`operation`] of `call` requests from the system.
+pub(super) fn requests(op: Operation, call: &Call, ops: &Ops) -> Vec<Operation> {
     if ops
         .model
         .built_in()
@@ -272,16 +331,16 @@ pub(super) fn requests(op: Op, call: &Call, ops: &Ops) -> Vec<Op> {
     {
         return Vec::new();
     }
-    let write = (ops.effect_of(call) == Effect::Both).then(|| Op {
-        action: Effect::Writes.as_action(),
-        ..op.clone()
+    let write = (ops.effect_of(call) == Effect::Both).then_some(Operation {
+        kind: OpKind::Write,
+        ..op
     });
     [op].into_iter().chain(write).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::{Action, Outcome};
+    use splitbrain_checker::history::Outcome;
 
     use super::*;
     use crate::workload::ops::LOCK;
@@ -301,8 +360,8 @@ mod tests {
                 error: None,
                 events: (0, Some(1)),
             };
-            let all = requests(as_op(&call, (None, None), &LOCK), &call, &LOCK);
-            Vec::from_iter(all.iter().map(|op| op.action == Action::Read))
+            let all = requests(operation(&call, (None, None), &LOCK), &call, &LOCK);
+            Vec::from_iter(all.iter().map(Operation::is_read))
         };
         assert_eq!(are_reads("acquire"), [true, false]);
         assert_eq!(are_reads("release"), [false]);

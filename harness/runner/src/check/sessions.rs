@@ -6,24 +6,26 @@
 use std::collections::HashMap;
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::{Action, History, Op, Outcome, ProcessId};
+use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_reports::results::Claim;
 
 use crate::config::claims::{PER_CONNECTION, model_of};
 use crate::config::plan::Plan;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// Whether a client read by one of these read modes at another server than that of its previous successful operation.
 #[must_use]
-pub fn clients_moved(history: &History, modes: &[usize]) -> bool {
-    let mut previous: HashMap<ProcessId, &Op> = HashMap::new();
-    let is_selected = |op: &&Op| op.read_mode.is_some_and(|mode| modes.contains(&mode.0.into()));
+pub fn clients_moved(history: &Operations, modes: &[usize]) -> bool {
+    let mut previous: HashMap<ProcessId, &Operation> = HashMap::new();
+    let is_selected = |op: &&Operation| op.has_read_mode(modes);
     let mut served = (history.ops.iter().filter(is_selected)).filter(|op| op.outcome == Outcome::Ok);
     served.any(|op| {
         let before = previous.insert(op.process, op);
         before.is_some_and(|before| {
             // The requests for two nodes may be forwarded or routed to the same leader.
             let is_same_server = op.served_by.is_some() && op.served_by == before.served_by;
-            op.action == Action::Read && op.node != before.node && !is_same_server
+            op.is_read() && op.node != before.node && !is_same_server
         })
     })
 }
@@ -53,30 +55,30 @@ pub(crate) fn qualify(claims: &mut [Claim], plan: &Plan) {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_check::OpKind;
     use splitbrain_checker::history::{Key, NodeName, ReadModeId};
 
     use super::*;
 
     /// Successful reads, each with its process and its node.
-    fn reads(reads: &[(u64, u16)]) -> History {
-        let read = |&(process, node): &(u64, u16)| Op {
+    fn reads(reads: &[(u64, u16)]) -> Operations {
+        let read = |&(process, node): &(u64, u16)| Operation {
             process: ProcessId(process),
             key: Key(0),
-            action: Action::Read,
+            kind: OpKind::Read,
             outcome: Outcome::Ok,
             invoked_ns: 0,
             completed_ns: Some(1),
-            observed: Some(None),
-            version: None,
+            register: None,
             read_mode: Some(ReadModeId(0)),
             node: Some(NodeName(node)),
             served_by: None,
             term: None,
             error: None,
         };
-        History {
+        Operations {
             ops: reads.iter().map(read).collect(),
-            ..History::default()
+            ..Operations::default()
         }
     }
 

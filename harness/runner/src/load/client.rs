@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use splitbrain_checker::history::{Action, Outcome, ProcessId};
+use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_drivers::Completion;
 use splitbrain_nemesis::node::Node;
 use splitbrain_service::wire::ErrorCode;
@@ -22,6 +22,7 @@ use crate::history::{Event, Response};
 use crate::recording::Cause;
 use crate::workload::ops::{Effect, Mark, Op};
 use crate::workload::{Placement, Thread};
+use splitbrain_check::OpKind;
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
 /// microseconds would fill the history with failures.
@@ -326,7 +327,7 @@ impl Client {
             convergence.record(request, node, invoked_ns..completed_ns, &response);
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
-            load.served.count(op.action(), read_mode, node, invoked_ns);
+            load.served.count(op.kind(), read_mode, node, invoked_ns);
             // A trigger that waits for the other nodes must not count a write that was routed to the faulty one.
             // The session itself may have moved to another node since.
             let receiver = self.session.receiver(node);
@@ -338,7 +339,7 @@ impl Client {
                     events.acknowledged(Node(node as u16 + 1));
                 }
             }
-            let read_mode = (op.action() == Action::Read).then_some(read_mode);
+            let read_mode = (op.kind() == OpKind::Read).then_some(read_mode);
             load.latencies()
                 .record(read_mode, due_ns.unwrap_or(invoked_ns), invoked_ns, completed_ns);
         }
@@ -370,7 +371,7 @@ fn cause(op: &Op, completion: &Completion) -> Option<Cause> {
         .filter(|code| !is_result(*code) && !completion.is_too_large())?
     {
         // Some drivers report a compare-and-set that lost a race as an abort.
-        ErrorCode::ABORT if completion.reply.is_some() && matches!(op.action(), Action::Cas { .. }) => None,
+        ErrorCode::ABORT if completion.reply.is_some() && op.kind() == OpKind::Cas => None,
         ErrorCode::TXN_CONFLICT => Some(Cause::Conflict),
         ErrorCode::TIMEOUT => Some(Cause::Timeout),
         code if completion.reply.is_some() && code.is_definite() => Some(Cause::Rejection),

@@ -9,6 +9,7 @@ use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody};
 use crate::history::Response;
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{self, Thread};
+use splitbrain_check::OpKind;
 
 /// The response to `op` in a cluster of so many `nodes`, which the generator learns of. If it is malformed, the outcome is unknown
 /// and the second value completes the sentence "the response ...".
@@ -20,7 +21,7 @@ pub fn interpret(
 ) -> (Response, Option<String>) {
     let mut response = Response {
         outcome: outcome(completion.outcome),
-        answer: answer(op.action(), &completion, nodes),
+        answer: answer(op.kind(), &completion, nodes),
         value: Ok(Json::Null),
     };
     let (register, is_client_failure) = (op.as_register(), completion.is_client_failure());
@@ -57,7 +58,7 @@ pub fn interpret(
     if let Some(failure) = &failure {
         response = Response {
             outcome: outcome(failure.outcome),
-            answer: answer(op.action(), failure, nodes),
+            answer: answer(op.kind(), failure, nodes),
             value: Err(format!("the response {}", failure.text)),
         };
     }
@@ -90,7 +91,7 @@ fn outcome(outcome: wire::Outcome) -> Outcome {
 }
 
 /// What a completion says of its op, in the history's words.
-fn answer(action: Action, completion: &Completion, nodes: usize) -> CompletionDetails {
+fn answer(kind: OpKind, completion: &Completion, nodes: usize) -> CompletionDetails {
     let mut answer = CompletionDetails {
         error: completion.error.map(|code| code.0),
         ..CompletionDetails::default()
@@ -98,7 +99,7 @@ fn answer(action: Action, completion: &Completion, nodes: usize) -> CompletionDe
     let Some(reply) = &completion.reply else {
         return answer;
     };
-    let is_cas = matches!(action, Action::Cas { .. });
+    let is_cas = kind == OpKind::Cas;
     answer.term = reply.served.era.map(Era::number);
     answer.served_by = reply.served.node.and_then(|node| node_name(node, nodes));
     match &reply.body {
@@ -181,7 +182,7 @@ mod tests {
             wire::Outcome::Fail,
             Some(code),
         );
-        let answer = answer(CAS, &completion, 3);
+        let answer = answer(CAS.into(), &completion, 3);
         assert_eq!((answer.observed, answer.version), (Some(None), Some(Version(0))));
     }
 
@@ -195,8 +196,8 @@ mod tests {
         };
         let completion = completion(body, wire::Outcome::Fail, Some(code));
         let write = Action::Write { value: Value(1) };
-        assert_eq!(answer(write, &completion, 3).observed, None);
-        let answer = answer(CAS, &completion, 3);
+        assert_eq!(answer(write.into(), &completion, 3).observed, None);
+        let answer = answer(CAS.into(), &completion, 3);
         assert_eq!(answer.observed, Some(Some(Value(5))));
         assert_eq!((answer.version, answer.error), (Some(Version(9)), Some(22)));
         assert_eq!((answer.served_by, answer.term), (Some(NodeName(1)), Some(7)));
@@ -208,7 +209,7 @@ mod tests {
             value: None,
             version: WireVersion(0),
         };
-        let answer = answer(Action::Read, &completion(body, wire::Outcome::Ok, None), 3);
+        let answer = answer(Action::Read.into(), &completion(body, wire::Outcome::Ok, None), 3);
         assert_eq!((answer.observed, answer.error), (Some(None), None));
     }
 

@@ -2,9 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use splitbrain_checker::history::Action;
-
 use crate::workload::Weights;
+use splitbrain_check::OpKind;
 
 /// Counts of the ok operations that were invoked since the last [`restart`](Self::restart).
 #[derive(Debug)]
@@ -32,12 +31,12 @@ impl Served {
     }
 
     /// Counts an ok operation that a client of this read mode sent to `node`.
-    pub(super) fn count(&self, action: Action, read_mode: usize, node: usize, invoked_ns: u64) {
-        self.latest_ns[node][usize::from(action != Action::Read)].fetch_max(invoked_ns, Ordering::Relaxed);
-        let count = match action {
-            Action::Read => &self.reads[read_mode],
-            Action::Write { .. } => &self.writes,
-            Action::Cas { .. } => &self.cas,
+    pub(super) fn count(&self, kind: OpKind, read_mode: usize, node: usize, invoked_ns: u64) {
+        self.latest_ns[node][usize::from(kind != OpKind::Read)].fetch_max(invoked_ns, Ordering::Relaxed);
+        let count = match kind {
+            OpKind::Read => &self.reads[read_mode],
+            OpKind::Write => &self.writes,
+            OpKind::Cas => &self.cas,
         };
         if invoked_ns >= self.since_ns.load(Ordering::SeqCst) {
             count.fetch_add(1, Ordering::SeqCst);
@@ -76,11 +75,8 @@ impl Served {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_checker::history::Value;
 
     use super::*;
-
-    const WRITE: Action = Action::Write { value: Value(1) };
 
     fn weights(cas: u32) -> Weights {
         Weights {
@@ -93,9 +89,9 @@ mod tests {
     #[test]
     fn every_kind_and_every_read_mode_is_asked_for() {
         let served = Served::new(2, 1);
-        for (action, read_mode) in [(WRITE, 0), (Action::Read, 0), (Action::Read, 1)] {
+        for (kind, read_mode) in [(OpKind::Write, 0), (OpKind::Read, 0), (OpKind::Read, 1)] {
             assert!(!served.has(1, weights(0)));
-            served.count(action, read_mode, 0, 1);
+            served.count(kind, read_mode, 0, 1);
         }
         assert!(served.has(1, weights(0)) && !served.has(2, weights(0)));
         assert!(!served.has(1, weights(1)), "no cas was ok");
@@ -104,13 +100,13 @@ mod tests {
     #[test]
     fn operations_that_were_in_flight_at_a_restart_do_not_count() {
         let served = Served::new(1, 2);
-        served.count(WRITE, 0, 0, 5);
+        served.count(OpKind::Write, 0, 0, 5);
         served.restart(10);
-        served.count(Action::Read, 0, 1, 12);
-        served.count(WRITE, 0, 1, 9);
+        served.count(OpKind::Read, 0, 1, 12);
+        served.count(OpKind::Write, 0, 1, 9);
         assert!(!served.has(1, weights(0)));
         assert_eq!(served.acknowledged_ns(1, weights(0)), 9);
-        served.count(WRITE, 0, 1, 10);
+        served.count(OpKind::Write, 0, 1, 10);
         assert!(served.has(1, weights(0)));
     }
 }

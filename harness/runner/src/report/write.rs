@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
+use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::event_log::Cause;
 use splitbrain_reports::results::{NemesisEvent, OpCounts, RunResults};
@@ -15,10 +15,13 @@ use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::logs::operations;
 use crate::store::RunDirectory;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
 /// every key is read at every node, has no part in the rate.
-pub fn count_ops(counts: &mut OpCounts, history: &History, load_seconds: f64, load_end_ns: u64) {
+pub fn count_ops(counts: &mut OpCounts, history: &Operations, load_seconds: f64, load_end_ns: u64) {
     counts.total += history.ops.len() as u64;
     for op in &history.ops {
         match op.outcome {
@@ -28,17 +31,17 @@ pub fn count_ops(counts: &mut OpCounts, history: &History, load_seconds: f64, lo
         }
     }
     if load_seconds > 0.0 {
-        let of_load = |op: &&Op| op.outcome == Outcome::Ok && op.invoked_ns <= load_end_ns;
+        let of_load = |op: &&Operation| op.outcome == Outcome::Ok && op.invoked_ns <= load_end_ns;
         counts.ok_per_second += history.ops.iter().filter(of_load).count() as f64 / load_seconds;
     }
 }
 
-fn count_ok(counts: &mut OpCounts, op: &Op) {
+fn count_ok(counts: &mut OpCounts, op: &Operation) {
     counts.ok += 1;
-    match op.action {
-        Action::Read => counts.ok_reads += 1,
-        Action::Write { .. } => counts.ok_writes += 1,
-        Action::Cas { .. } => counts.ok_cas += 1,
+    match op.kind {
+        OpKind::Read => counts.ok_reads += 1,
+        OpKind::Write => counts.ok_writes += 1,
+        OpKind::Cas => counts.ok_cas += 1,
     }
 }
 
@@ -53,7 +56,7 @@ pub fn store_results(folder: &RunDirectory, results: &RunResults) -> Result<()> 
 
 /// The history with each operation at the node that responded, if one did. A driver that routes requests does not send them to its
 /// client's own node.
-fn at_receivers(folder: &RunDirectory, history: &History) -> History {
+fn at_receivers(folder: &RunDirectory, history: &Operations) -> Operations {
     let mut history = history.clone();
     let mut unknown = HashMap::new();
     for op in &mut history.ops {
@@ -96,22 +99,18 @@ pub(crate) fn store_report(
     nemesis: &[NemesisEvent],
 ) -> Result<()> {
     let configuration = plan.configuration();
-    let ordered = Ordered::new(
-        &run.history,
-        plan.versions().unwrap_or(None),
-        plan.has_exact_versions(),
-    );
+    let versions = plan.versions().unwrap_or(None);
     // Staleness is defined only for registers.
-    let staleness = run
-        .stale_reads
-        .clone()
-        .or_else(|| plan.ops().is_none().then(|| stale_reads(&ordered.history)));
+    let staleness = run.stale_reads.clone().or_else(|| {
+        let ordered = Ordered::new(run.registers()?, versions, plan.has_exact_versions());
+        Some(stale_reads(&ordered.history))
+    });
     // Only runs of Maelstrom programs have one, until they are compacted.
     let diagram = std::fs::read_to_string(folder.messages())
         .ok()
         .and_then(|json| serde_json::from_str(&json).ok());
     let staleness = staleness.unwrap_or_default();
-    let (cause, log) = cause::explain(folder, plan, results, nemesis, (&run.history, &staleness));
+    let (cause, log) = cause::explain(folder, plan, results, nemesis, (&run.operations, &staleness));
     if cause != Cause::default() {
         let json = serde_json::to_string_pretty(&cause).expect("events are plain data");
         RunDirectory::write(&folder.cause(), format!("{json}\n").as_bytes())?;
@@ -119,7 +118,7 @@ pub(crate) fn store_report(
     let is_routed = plan
         .system()
         .is_ok_and(|system| system.properties().driver.routes_requests());
-    let routed = is_routed.then(|| at_receivers(folder, &run.history));
+    let routed = is_routed.then(|| at_receivers(folder, &run.operations));
     let dashboard = dashboard(folder);
     let report = RunData {
         dashboard: dashboard.as_deref(),
@@ -133,7 +132,7 @@ pub(crate) fn store_report(
         concurrency: plan.load.concurrency as u64,
         configuration: &configuration,
         logs: &folder.node_logs(&plan.all_nodes()),
-        ..RunData::new(results, routed.as_ref().unwrap_or(&run.history))
+        ..RunData::new(results, routed.as_ref().unwrap_or(&run.operations))
     };
     RunDirectory::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;
     for plot in plot_run(&report) {

@@ -70,7 +70,7 @@ pub(super) fn write(
         heard: heard.as_ref().unwrap_or(&nothing),
         faults,
         nemesis: &assessed.run.nemesis,
-        history: assessed.run.history(),
+        history: assessed.run.operations(),
         load_ns: (facts.load_start_ns.unwrap_or(load_end_ns), load_end_ns),
     });
     let mut sights = Sights {

@@ -8,11 +8,13 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_checker::history::{Action, History, NodeName, Op, Outcome};
+use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
 use crate::report::quorums::{Cut, Cuts, Interval, Side};
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 const SLOT_NS: u64 = SLOT_MS * 1_000_000;
 /// How far before each cut slots are counted, and how far after it; a fault lasts four seconds at most.
@@ -30,40 +32,37 @@ const REJECTIONS: [u16; 3] = [20, 21, 22];
 /// The ops of a run that affect its availability, collected in any order.
 #[derive(Debug, Default)]
 pub(super) struct NearCuts {
-    ops: Vec<Op>,
+    ops: Vec<Operation>,
     /// Of the others, the one that ended last for each read mode and for updates. No slots are counted after it.
-    last: BTreeMap<Option<u8>, Op>,
+    last: BTreeMap<Option<u8>, Operation>,
 }
 
 impl NearCuts {
-    pub(super) fn add(&mut self, cuts: &Cuts, part: &History) {
+    pub(super) fn add(&mut self, cuts: &Cuts, part: &Operations) {
         for op in &part.ops {
             let is_near = |cut: &Cut| {
                 op.invoked_ns <= cut.interval.stop_ns
                     && ended_ns(op) + SLOTS_BEFORE as u64 * SLOT_NS >= cut.interval.start_ns
             };
-            let kind = op
-                .read_mode
-                .filter(|_| op.action == Action::Read)
-                .map(|mode| mode.0);
+            let kind = op.read_mode.filter(|_| op.is_read()).map(|mode| mode.0);
             if cuts.partitions.iter().any(is_near) {
-                self.ops.push(op.clone());
+                self.ops.push(*op);
             } else if self
                 .last
                 .get(&kind)
                 .is_none_or(|last| ended_ns(last) < ended_ns(op))
             {
-                self.last.insert(kind, op.clone());
+                self.last.insert(kind, *op);
             }
         }
     }
 
-    pub(super) fn finish(mut self) -> History {
+    pub(super) fn finish(mut self) -> Operations {
         self.ops.extend(self.last.into_values());
         self.ops.sort_by_key(|op| op.invoked_ns);
-        History {
+        Operations {
             ops: self.ops,
-            ..History::default()
+            ..Operations::default()
         }
     }
 }
@@ -83,12 +82,12 @@ impl Counts {
     pub(super) fn add(
         &mut self,
         cuts: &Cuts,
-        history: &History,
+        history: &Operations,
         rate: Option<f64>,
-        wanted: impl Fn(&Op) -> bool,
+        wanted: impl Fn(&Operation) -> bool,
     ) {
         let retry_ns_max = rate.map_or(RETRY_NS_MAX, |_| 0);
-        let ops: Vec<&Op> = history.ops.iter().filter(|op| wanted(op)).collect();
+        let ops: Vec<&Operation> = history.ops.iter().filter(|op| wanted(op)).collect();
         for cut in &cuts.partitions {
             let window = Window::new(cut, &ops, retry_ns_max);
             for (node, seen) in &window.nodes {
@@ -174,7 +173,7 @@ struct Window {
 }
 
 impl Window {
-    fn new(cut: &Cut, ops: &[&Op], retry_ns_max: u64) -> Self {
+    fn new(cut: &Cut, ops: &[&Operation], retry_ns_max: u64) -> Self {
         let begin_ns = cut
             .interval
             .start_ns
@@ -236,18 +235,19 @@ struct Clients {
 }
 
 /// Whether the system executed an operation, or rejected it because of its data.
-fn has_result(op: &Op) -> bool {
+fn has_result(op: &Operation) -> bool {
     op.outcome == Outcome::Ok
         || op.outcome == Outcome::Fail && op.error.is_some_and(|code| REJECTIONS.contains(&code))
 }
 
 /// When the client stopped waiting.
-fn ended_ns(op: &Op) -> u64 {
+fn ended_ns(op: &Operation) -> u64 {
     op.completed_ns.unwrap_or(op.invoked_ns)
 }
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_checker::history::{Action, History, Op};
     use splitbrain_checker::history::{Key, ProcessId, Value};
     use splitbrain_nemesis::grudge::PartitionShape;
     use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
@@ -319,7 +319,7 @@ mod tests {
             ..History::default()
         };
         let mut counts = Counts::default();
-        counts.add(&cuts(), &history, rate, |op| op.action == Action::Read);
+        counts.add(&cuts(), &(&history).into(), rate, Operation::is_read);
         counts.finish()
     }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use splitbrain_checker::consistency::{Consistency, Models};
-use splitbrain_checker::history::{Action, History, Op, Outcome, ReadModeId, VersionScope};
+use splitbrain_checker::history::{History, Outcome, ReadModeId, VersionScope};
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::staleness::{Staleness, staleness};
@@ -28,6 +28,7 @@ use crate::report::quorums::Cuts;
 use crate::store::RunDirectory;
 use crate::store::compaction;
 use crate::units::Span;
+use splitbrain_check::{OpKind, Operation, Operations};
 
 /// Points of a curve that are kept: more than a plot can show.
 const CURVE_POINTS_MAX: usize = 160;
@@ -138,15 +139,17 @@ impl Pool {
         let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
         let (mut versions, mut have_moved) = (VersionScope::default(), vec![false; self.modes.len()]);
         let load_end_ns = results.load_end_ns.unwrap_or(u64::MAX);
-        let mut add_part = |recorded: &History| {
-            let ordered = Ordered::new(recorded, scope, must_differ);
-            versions = ordered.versions.unwrap_or_default();
+        let mut add_part = |part: &RunHistory<'_>| {
+            let recorded = &part.operations;
             near_cuts.add(&cuts, recorded);
             for (mode, have_moved) in have_moved.iter_mut().enumerate() {
                 *have_moved = *have_moved || clients_moved(recorded, &[mode]);
             }
-            self.add_ops(test, &ordered.history, versions, load_end_ns, &mut ok_reads);
-            if self.is_of_registers {
+            self.add_ops(recorded, load_end_ns, &mut ok_reads);
+            if let Some(registers) = part.registers() {
+                let ordered = Ordered::new(registers, scope, must_differ);
+                versions = ordered.versions.unwrap_or_default();
+                self.add_lost_writes(test, &ordered.history, versions);
                 self.add_staleness(&ordered.history, &results.claims, load_end_ns, &example);
             }
         };
@@ -160,7 +163,7 @@ impl Pool {
         .map_err(|failure| Failure::host(failure.to_string()))?;
         let near_cuts = near_cuts.finish();
         self.updates
-            .add(&cuts, &near_cuts, test.load.rate, |op| op.action != Action::Read);
+            .add(&cuts, &near_cuts, test.load.rate, |op| !op.is_read());
         for (index, (mode, claim)) in self.modes.iter_mut().zip(&results.claims).enumerate() {
             let together = joint::violation(claim, &results.claims);
             let claim = together.as_ref().unwrap_or(claim);
@@ -170,7 +173,7 @@ impl Pool {
             } else {
                 ok_reads[index]
             };
-            let is_read = |op: &Op| op.action == Action::Read && op.read_mode == Some(id);
+            let is_read = |op: &Operation| op.is_read() && op.read_mode == Some(id);
             mode.availability.add(&cuts, &near_cuts, test.load.rate, is_read);
             mode.keep_counterexample(claim, results, &example);
             mode.judged.push(Judged {
@@ -238,23 +241,16 @@ impl Pool {
         }
     }
 
-    /// Adds the latencies and the lost writes of a history, or of some of its keys, and counts its `ok_reads` by read mode.
-    fn add_ops(
-        &mut self,
-        test: &Plan,
-        history: &History,
-        versions: VersionScope,
-        load_end_ns: u64,
-        ok_reads: &mut [u64],
-    ) {
+    /// Adds the latencies of some operations, and counts their `ok_reads` by read mode.
+    fn add_ops(&mut self, history: &Operations, load_end_ns: u64, ok_reads: &mut [u64]) {
         for op in history.ops.iter().filter(|op| op.outcome == Outcome::Ok) {
-            let kind = match (op.action, op.read_mode) {
-                (Action::Read, Some(ReadModeId(mode))) => usize::from(mode),
-                (Action::Read, None) => continue,
+            let kind = match (op.kind, op.read_mode) {
+                (OpKind::Read, Some(ReadModeId(mode))) => usize::from(mode),
+                (OpKind::Read, None) => continue,
                 _ => self.modes.len(),
             };
             ok_reads.get_mut(kind).into_iter().for_each(|count| *count += 1);
-            self.ok_cas += u64::from(matches!(op.action, Action::Cas { .. }));
+            self.ok_cas += u64::from(op.kind == OpKind::Cas);
             // The final reads are a burst, whose latency is mostly queueing.
             if op.invoked_ns <= load_end_ns {
                 self.latencies
@@ -262,10 +258,13 @@ impl Pool {
             }
         }
         if !self.is_of_registers {
-            let is_update = |op: &&Op| op.action != Action::Read && op.outcome == Outcome::Ok;
+            let is_update = |op: &&Operation| !op.is_read() && op.outcome == Outcome::Ok;
             self.lost.acknowledged += history.ops.iter().filter(is_update).count() as u64;
-            return;
         }
+    }
+
+    /// Adds the acknowledged and the lost writes of registers, or of some of their keys.
+    fn add_lost_writes(&mut self, test: &Plan, history: &History, versions: VersionScope) {
         let found = lost(history, versions, |op| claims_the_newest(&test.read_modes, op));
         self.lost.acknowledged += found.acknowledged;
         self.lost.lost += found.lost;

@@ -25,7 +25,7 @@ mod watch;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
-pub use splitbrain_check::{EVENTUAL, Effect, OWN_RULE};
+pub use splitbrain_check::{EVENTUAL, Effect, OWN_RULE, OpKind};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, Key};
@@ -137,11 +137,11 @@ impl Op {
         self.request.is_none() && self.as_register().is_none()
     }
 
-    /// The register action that represents the operation in statistics and evidence.
+    /// Its class in statistics and evidence.
     #[must_use]
-    pub fn action(&self) -> Action {
+    pub fn kind(&self) -> OpKind {
         self.as_register()
-            .map_or(self.effect.as_action(), |request| request.action)
+            .map_or(self.effect.into(), |request| request.action.into())
     }
 }
 

@@ -18,6 +18,7 @@ use splitbrain_reports::{ReadStaleness, RunData, render_run};
 
 use faults::{faults, nemesis};
 use ops::synthetic_ops;
+use splitbrain_check::Operations;
 use verdict::results;
 
 const MS: u64 = 1_000_000;
@@ -34,7 +35,7 @@ pub fn run_page(run: &RunData<'_>) -> String {
 /// Everything that a [`RunData`] borrows.
 pub struct SyntheticRun {
     pub results: RunResults,
-    pub history: History,
+    pub history: Operations,
     pub nemesis: Vec<NemesisEvent>,
     pub staleness: Vec<ReadStaleness>,
     pub configuration: Vec<(String, String)>,
@@ -115,7 +116,7 @@ pub fn empty() -> SyntheticRun {
             era: "term".into(),
             ..RunResults::default()
         },
-        history: History::default(),
+        history: Operations::default(),
         nemesis: Vec::new(),
         staleness: Vec::new(),
         configuration: Vec::new(),
@@ -207,7 +208,7 @@ pub fn run(seed: u64, count: usize) -> SyntheticRun {
         title: "raft-registers-partition-kill-pause".into(),
         concurrency: THREADS,
         results,
-        history,
+        history: Operations::from(&history),
         nemesis,
         staleness,
         configuration: [

@@ -1,13 +1,13 @@
 //! The history must satisfy the claim of each read mode, and the checker must decide each.
 
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::Action;
 use splitbrain_reports::assessment::{Finding, Gap, MissedWrites};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, JOINT};
 
 use crate::assess::names::UNDECIDED;
 use crate::assess::outcome::Outcome;
 use crate::assess::{Recording, findings};
+use splitbrain_check::OpKind;
 
 /// How many errors of updates a finding quotes.
 const QUOTED_MAX: usize = 4;
@@ -55,7 +55,7 @@ pub(in crate::assess) fn linearizable_modes(run: &Recording) -> Vec<&str> {
 
 /// The finding for a violated claim, with its node and the server's errors.
 fn finding(run: &Recording, claim: &Claim) -> Finding {
-    let (mut finding, history) = (findings::of_claim(claim), run.history());
+    let (mut finding, history) = (findings::of_claim(claim), run.operations());
     let errors = run.facts.client_errors.of_updates.by_update();
     let quote = |op: &CounterexampleOp| {
         Some(format!(
@@ -80,13 +80,13 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     let is_routed = run.system.properties().driver.routes_requests();
     let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
     finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
-    if run.plan.ops().is_some() {
+    let Some(history) = run.registers() else {
         return finding;
-    }
+    };
     finding
         .evidence
-        .extend(op.and_then(|read| findings::possible_repetition(history, read)));
-    finding.operation = op.map(|op| register_operation(op.action).to_owned());
+        .extend(op.and_then(|read| findings::possible_repetition(history, &read.to_register()?)));
+    finding.operation = op.map(|op| register_operation(op.kind).to_owned());
     let linearizable = linearizable_modes(run);
     let modes = [&linearizable[..], &[claim.read_mode.as_str()]]
         .concat()
@@ -101,10 +101,10 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     finding
 }
 
-fn register_operation(action: Action) -> &'static str {
-    match action {
-        Action::Read => "read",
-        Action::Write { .. } => "write",
-        Action::Cas { .. } => "cas",
+fn register_operation(kind: OpKind) -> &'static str {
+    match kind {
+        OpKind::Read => "read",
+        OpKind::Write => "write",
+        OpKind::Cas => "cas",
     }
 }

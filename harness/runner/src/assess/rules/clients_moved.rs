@@ -1,11 +1,13 @@
 //! Whether session guarantees were tested across servers.
 
-use splitbrain_checker::history::{self, Action, History, Op};
+use splitbrain_checker::history::{self};
 use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
 use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::check::sessions;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// The name of the condition that the clients of each session claim changed servers.
 const CLIENTS_MOVED: &str = "clients-moved";
@@ -23,7 +25,7 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     let mut modes = modes.filter(|_| plan.ops().is_none()).peekable();
     modes.peek()?;
     let stationary =
-        Vec::from_iter(modes.filter(|(index, _)| !sessions::clients_moved(run.history(), &[*index])));
+        Vec::from_iter(modes.filter(|(index, _)| !sessions::clients_moved(run.operations(), &[*index])));
     let problems: Vec<String> = stationary
         .iter()
         .map(|(_, mode)| {
@@ -45,17 +47,14 @@ fn evaluate(run: &Recording) -> Option<Condition> {
         required: are_meant_to_move
             && stationary
                 .iter()
-                .any(|(index, _)| has_several_servers(run.history(), *index)),
+                .any(|(index, _)| has_several_servers(run.operations(), *index)),
         ..condition(CLIENTS_MOVED, "clients changed servers", &problems, advice)
     })
 }
 
-fn has_several_servers(history: &History, mode: usize) -> bool {
-    let is_served = |op: &&Op| {
-        op.action == Action::Read
-            && op.outcome == history::Outcome::Ok
-            && op.read_mode.is_some_and(|it| usize::from(it.0) == mode)
-    };
+fn has_several_servers(history: &Operations, mode: usize) -> bool {
+    let is_served =
+        |op: &&Operation| op.is_read() && op.outcome == history::Outcome::Ok && op.has_read_mode(&[mode]);
     let mut servers = history
         .ops
         .iter()

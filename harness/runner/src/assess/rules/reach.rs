@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use splitbrain_checker::history::{self, History, Op};
+use splitbrain_checker::history::{self};
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::CutShape;
 use splitbrain_nemesis::host_feature::HostFeature;
@@ -20,6 +20,8 @@ use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::cluster::container::layer;
 use crate::config::plan::Plan;
 use crate::recording::{Containers, Reach};
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// How many files a message lists.
 const LISTED_MAX: usize = 3;
@@ -48,7 +50,7 @@ struct Observed<'a> {
     containers: &'a Containers,
     /// They are recorded for every system file. The bundled systems are known to use their disks.
     files: &'a [FileEvent],
-    history: &'a History,
+    history: &'a Operations,
 }
 
 fn targets(fault: &FaultRecord) -> Vec<Node> {
@@ -86,7 +88,7 @@ impl<'a> Observed<'a> {
             reach,
             containers: &run.facts.setting.containers,
             files: &run.facts.teardown.file_events,
-            history: run.history(),
+            history: run.operations(),
         }
     }
 
@@ -162,7 +164,7 @@ impl<'a> Observed<'a> {
             .plan
             .system()
             .is_ok_and(|it| it.properties().driver.routes_requests());
-        let is_at_target = |op: &&Op| {
+        let is_at_target = |op: &&Operation| {
             let node = op.served_by.or(op.node.filter(|_| !is_routed));
             let name = node.and_then(|node| self.history.nodes.get(usize::from(node.0)));
             first_half.contains(&op.invoked_ns) && name.is_some_and(|name| fault.nodes.contains(name))
@@ -174,11 +176,12 @@ impl<'a> Observed<'a> {
             ErrorCode::TXN_CONFLICT,
             ErrorCode::ABORT,
         ];
-        let has_result = |op: &Op| {
-            op.observed.is_some() || op.error.is_some_and(|code| results.contains(&ErrorCode(code)))
+        let has_result = |op: &Operation| {
+            op.observed().is_some() || op.error.is_some_and(|code| results.contains(&ErrorCode(code)))
         };
-        let was_served =
-            |op: &Op| (op.outcome == history::Outcome::Ok || has_result(op)) && op.end_ns() < period.end;
+        let was_served = |op: &Operation| {
+            (op.outcome == history::Outcome::Ok || has_result(op)) && op.end_ns() < period.end
+        };
         let mut ops = self.history.ops.iter().filter(is_at_target).peekable();
         ops.peek().is_some() && ops.all(was_served)
     }

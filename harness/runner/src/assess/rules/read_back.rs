@@ -1,11 +1,12 @@
 //! Reads must return data that was written.
 
-use splitbrain_checker::history::{self, Action, Op};
+use splitbrain_checker::history::{self};
 use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
 use crate::assess::names::READ_BACK;
 use crate::assess::outcome::{Outcome, condition, conditions};
+use splitbrain_check::Operation;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     conditions(evaluate(run))
@@ -19,18 +20,18 @@ fn evaluate(run: &Recording) -> Option<Condition> {
         .as_ref()
         .filter(|it| it.problems.is_empty())?;
     let ok = || {
-        run.history()
+        run.operations()
             .ops
             .iter()
             .filter(|op| op.outcome == history::Outcome::Ok)
     };
     let is_own = run.plan.has_own_workload();
-    ok().find(|op| op.action != Action::Read || is_own)?;
+    ok().find(|op| !op.is_read() || is_own)?;
     let problems: Vec<String> = match run.plan.ops() {
         Some(_) => reads.unread.clone().into_iter().collect(),
         None => {
-            let values = ok().filter(|op| op.action == Action::Read && op.observed.flatten().is_some());
-            let mode = |op: &Op| op.read_mode.map(|mode| usize::from(mode.0));
+            let values = ok().filter(|op| op.is_read() && op.observed().flatten().is_some());
+            let mode = |op: &Operation| op.read_mode.map(|mode| usize::from(mode.0));
             let mut has_read = vec![false; run.plan.read_modes.len()];
             values.filter_map(mode).for_each(|mode| has_read[mode] = true);
             let blind = run

@@ -25,12 +25,12 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
 fn first_violation(run: &Recording) -> Option<&Mismatch> {
     let mismatches = Some(&run.facts.replicas.mismatches).filter(|it| !it.is_empty())?;
     let is_complete = completeness::is_history_intact(run)
-        && !run.history().ops.is_empty()
+        && !run.operations().ops.is_empty()
         && run.examined.shortage.is_none();
-    let writes = Writes::of(run.history());
+    let writes = run.registers().filter(|_| is_complete).map(Writes::of);
     let may_share = |(key, values): (u64, [Option<i64>; 2])| {
         !run.plan.has_exact_versions()
-            && (!is_complete || writes.are_concurrent(Key(key), values.map(|it| it.map(Value))))
+            && (writes.as_ref()).is_none_or(|it| it.are_concurrent(Key(key), values.map(|it| it.map(Value))))
     };
     mismatches.iter().find(|it| !it.writes.is_some_and(may_share))
 }

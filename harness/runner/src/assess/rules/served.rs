@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
-use splitbrain_checker::history::{self, Action, History, Op};
+use splitbrain_checker::history::{self};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, FaultRecord};
 
 use crate::assess::Recording;
 use crate::assess::names::SERVED_AFTER_FAULTS;
 use crate::assess::outcome::{Outcome, condition, conditions};
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 pub(super) fn check_before_faults(run: &Recording) -> Vec<Outcome> {
     let [before, _] = quiet_ns(&run.faults);
@@ -40,8 +43,8 @@ fn quiet_ns(faults: &[FaultRecord]) -> [Range<u64>; 2] {
 }
 
 /// The ops that were served within a period, or that were invoked in it and not served.
-fn ops_in<'a>(history: &'a History, period: &'a Range<u64>) -> impl Iterator<Item = &'a Op> {
-    let is_in = |op: &&Op| {
+fn ops_in<'a>(history: &'a Operations, period: &'a Range<u64>) -> impl Iterator<Item = &'a Operation> {
+    let is_in = |op: &&Operation| {
         period.contains(&op.invoked_ns) && (op.outcome != history::Outcome::Ok || op.end_ns() < period.end)
     };
     history.ops.iter().filter(is_in)
@@ -62,18 +65,18 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
     );
     let (mut all, mut failed) = (0_u64, 0_u64);
     let mut refused = vec![0_u64; counts.len()];
-    for op in ops_in(run.history(), period) {
-        let kind = match op.action {
-            Action::Write { .. } => Some(0),
-            Action::Cas { .. } => Some(1),
-            Action::Read => op.read_mode.map(|mode| 2 + usize::from(mode.0)),
+    for op in ops_in(run.operations(), period) {
+        let kind = match op.kind {
+            OpKind::Write => Some(0),
+            OpKind::Cas => Some(1),
+            OpKind::Read => op.read_mode.map(|mode| 2 + usize::from(mode.0)),
         };
         if let (history::Outcome::Ok, Some(kind)) = (op.outcome, kind) {
             counts[kind].2 += 1;
         }
         all += 1;
         // A cas that finds another value was served.
-        let has_failed = op.outcome != history::Outcome::Ok && op.observed.is_none();
+        let has_failed = op.outcome != history::Outcome::Ok && op.observed().is_none();
         failed += u64::from(has_failed);
         kind.inspect(|kind| refused[*kind] += u64::from(has_failed));
     }
@@ -135,7 +138,7 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
 
 /// The numbers of ok ops before the first fault and after the last.
 #[must_use]
-pub(crate) fn count_quiet_ops(history: &History, faults: &[FaultRecord]) -> [u64; 2] {
+pub(crate) fn count_quiet_ops(history: &Operations, faults: &[FaultRecord]) -> [u64; 2] {
     quiet_ns(faults).map(|period| {
         ops_in(history, &period)
             .filter(|op| op.outcome == history::Outcome::Ok)

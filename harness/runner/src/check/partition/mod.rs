@@ -5,7 +5,6 @@
 //! violate a claim are checked together. Only a sample of the ops stays in memory.
 
 mod merge;
-pub(super) mod sample;
 mod spill;
 #[cfg(test)]
 mod tests;
@@ -23,13 +22,13 @@ use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 
 use self::merge::{Lags, merge};
-use self::sample::Sample;
 use self::spill::{Record, Spill};
 use super::claims::{Checked, check_claims_with, context};
 use super::long;
 use super::register_claims::too_few_reads;
 use super::results::stale_reads;
 use super::run_history::Omitted;
+use super::sample::Sample;
 use super::sessions::{clients_moved, is_reportable};
 use super::{RunHistory, memory, run_history};
 use crate::config::catalog;
@@ -122,7 +121,7 @@ impl<'a> Parts<'a> {
         &self,
         limits: Option<&CheckOptions>,
         shown: &[CounterexampleOp],
-        each: &mut dyn FnMut(&History),
+        each: &mut dyn FnMut(&RunHistory<'_>),
     ) -> Result<long::Outcome> {
         let plan = self.plan;
         let mut progress = self.begin(limits)?;
@@ -133,7 +132,7 @@ impl<'a> Parts<'a> {
                 .extend(Floors::new(catalog::model(&mode.claim)?).map(|floors| (at, floors, None)));
         }
         let (warnings, shared) = progress.sort(self.file, &mut |index, op| {
-            sample.push(index, op);
+            sample.push(index, op.into());
             true
         })?;
         let visited = self.visit(&mut progress, &mut sample, shared, shown, each);
@@ -148,18 +147,19 @@ impl<'a> Parts<'a> {
             keys_together: progress.conclude(gap.as_deref()),
         };
         drop(progress.spill);
-        let (history, stale) = sample.finish(empty(plan));
+        let (operations, stale) = sample.finish(run_history::empty(plan.header()));
         for (mode, claim) in (0..plan.read_modes.len()).zip(&mut progress.checked.claims) {
             let on_each_part = claim.strongest_model.as_ref().and_then(|name| name.parse().ok());
             if !matches!(
                 on_each_part,
                 None | Some(Consistency::Linearizable | Consistency::Regular)
             ) {
-                let strongest =
-                    limits.and_then(|limits| self.strongest(mode, clients_moved(&history, &[mode]), limits));
+                let strongest = limits
+                    .and_then(|limits| self.strongest(mode, clients_moved(&operations, &[mode]), limits));
                 claim.strongest_model = strongest.map(|model| model.name().to_owned());
             }
         }
+        let history = operations.to_registers().expect("the parts have only registers");
         let mut run = RunHistory::of_registers(history);
         (run.warnings, run.stale_reads, run.omitted) = (warnings, Some(stale), omitted);
         Ok(long::Outcome {
@@ -207,10 +207,10 @@ impl<'a> Parts<'a> {
         progress.sort(self.file, &mut |_, op| is_of(op, mode)).ok()?;
         for part in 0..progress.spill.parts() {
             (progress.spill.counts[part] <= self.part_ops_max / 2).then_some(())?;
-            let (run, _, floors) = progress.load(&[part], &|_| true).ok()?;
-            progress.screen(&run.history, &floors);
+            let (history, _, floors) = progress.load(&[part], &|_| true).ok()?;
+            progress.screen(&history, &floors);
             let of_part =
-                Models::new(&run.history, VersionScope::AllKeys, &limits.renewed().limits()).strongest();
+                Models::new(&history, VersionScope::AllKeys, &limits.renewed().limits()).strongest();
             held.retain(|model| of_part.iter().any(|stronger| stronger.implies(*model)));
         }
         for (model, (_, floors, suspects)) in across.iter().zip(&progress.floors) {
@@ -230,7 +230,7 @@ impl<'a> Parts<'a> {
         sample: &mut Sample,
         shared: Option<Version>,
         shown: &[CounterexampleOp],
-        each: &mut dyn FnMut(&History),
+        each: &mut dyn FnMut(&RunHistory<'_>),
     ) -> Result<()> {
         let (plan, mut sharing) = (self.plan, Vec::new());
         let failed = |error: io::Error| {
@@ -243,9 +243,10 @@ impl<'a> Parts<'a> {
                 progress.is_short = true;
                 continue;
             }
-            let (run, indices, floors) = progress.load(&[part], &|_| true).map_err(failed)?;
-            let history = &run.history;
-            each(history);
+            let (history, indices, floors) = progress.load(&[part], &|_| true).map_err(failed)?;
+            let run = RunHistory::of_registers(history);
+            let history = registers(&run);
+            each(&run);
             progress.check(&run, &indices, sample, &|_| true)?;
             progress.screen(history, &floors);
             let ordered = Ordered::new(history, plan.versions()?, plan.has_exact_versions());
@@ -289,8 +290,9 @@ impl<'a> Parts<'a> {
                 .iter()
                 .all(|part| progress.spill.counts[*part] <= self.part_ops_max)
             {
-                let (run, indices, _) = progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
-                progress.check(&run, &indices, sample, &|verdict| {
+                let (history, indices, _) =
+                    progress.load(parts, &|key| keys.contains(&key)).map_err(failed)?;
+                progress.check(&RunHistory::of_registers(history), &indices, sample, &|verdict| {
                     verdict == ClaimVerdict::Invalid
                 })?;
             }
@@ -300,7 +302,7 @@ impl<'a> Parts<'a> {
 }
 
 /// A part, the index of each of its ops in the whole history, and their floors.
-type Loaded = (RunHistory<'static>, Vec<OpIndex>, Vec<Vec<[Floor; 2]>>);
+type Loaded = (History, Vec<OpIndex>, Vec<Vec<[Floor; 2]>>);
 
 impl Progress<'_> {
     /// Sorts the ops that `keep` accepts into parts. Returns the file's warnings, and a version that two acknowledged
@@ -355,14 +357,14 @@ impl Progress<'_> {
             .into_iter()
             .map(|record| (record.op, (record.index, record.floors)))
             .unzip();
-        Ok((
-            RunHistory::of_registers(History {
-                ops,
-                ..empty(self.plan)
-            }),
-            indices,
-            floors,
-        ))
+        let header = self.plan.header();
+        let history = History {
+            ops,
+            nodes: header.nodes,
+            read_modes: header.read_modes,
+            ..History::default()
+        };
+        Ok((history, indices, floors))
     }
 
     /// Checks a part, and merges those of its claims whose verdict `counts`.
@@ -373,12 +375,12 @@ impl Progress<'_> {
         sample: &mut Sample,
         counts: &dyn Fn(ClaimVerdict) -> bool,
     ) -> Result<()> {
-        let Some(limits) = self.limits.filter(|_| !run.history.ops.is_empty()) else {
+        let Some(limits) = self.limits.filter(|_| !run.operations.ops.is_empty()) else {
             return Ok(());
         };
         // Only the whole history must have enough reads.
         let checker = run.checker(context(self.plan)?);
-        let mut checked = check_claims_with(self.plan, &run.history, &*checker, 0, &limits.renewed())?;
+        let mut checked = check_claims_with(self.plan, &run.operations, &*checker, 0, &limits.renewed())?;
         checked.claims.retain(|claim| counts(claim.verdict));
         if !counts(ClaimVerdict::Valid) {
             // These ops were counted before.
@@ -394,7 +396,7 @@ impl Progress<'_> {
         }
         if let (Some(found), None) = (&checked.counterexample, &self.checked.counterexample) {
             let shown: Vec<usize> = found.ops.iter().map(|op| op.index as usize).collect();
-            sample.keep(&run.history, indices, &shown);
+            sample.keep(registers(run), indices, &shown);
         }
         let of_claims = checked.claims.iter_mut().flat_map(|claim| &mut claim.shown_by);
         for op in of_claims.chain(checked.counterexample.iter_mut().flat_map(|found| &mut found.ops)) {
@@ -462,14 +464,8 @@ impl Progress<'_> {
     }
 }
 
-/// A history without ops.
-pub(super) fn empty(plan: &Plan) -> History {
-    let header = plan.header();
-    History {
-        nodes: header.nodes,
-        read_modes: header.read_modes,
-        ..History::default()
-    }
+fn registers<'a>(part: &'a RunHistory<'_>) -> &'a History {
+    part.registers().expect("the parts have only registers")
 }
 
 /// Whether an op counts for a read mode: all updates do.

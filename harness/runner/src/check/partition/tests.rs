@@ -3,8 +3,8 @@ use std::path::Path;
 
 use splitbrain_check::CheckOptions;
 use splitbrain_checker::history::{
-    Action, CompletionDetails, Event, EventKind, History, Key, NativeWriter, NodeName, ProcessId, ReadModeId,
-    Value, Version,
+    Action, CompletionDetails, Event, EventKind, Key, NativeWriter, NodeName, ProcessId, ReadModeId, Value,
+    Version,
 };
 use splitbrain_reports::results::ClaimVerdict;
 
@@ -136,7 +136,7 @@ fn a_part_that_does_not_fit_into_memory_makes_the_claims_unknown() {
         );
         let outcome = parts
             .check(Some(&limits(&plan)), &[], &mut |part| {
-                seen += part.ops.len() as u64;
+                seen += part.operations.ops.len() as u64;
             })
             .unwrap();
         assert!(fit.contains(&seen), "{seen}");
@@ -155,8 +155,13 @@ fn a_violation_survives_the_loss_of_later_parts() {
         part_ops: OPS / 3,
         ..Parts::new(&plan, &file, OPS)
     };
-    let mut remove = |part: &History| {
-        if part.ops.iter().all(|op| op.invoked_ns != 10 * (OPS / 2 + 1)) {
+    let mut remove = |part: &RunHistory<'_>| {
+        if part
+            .operations
+            .ops
+            .iter()
+            .all(|op| op.invoked_ns != 10 * (OPS / 2 + 1))
+        {
             return;
         }
         let entries = std::fs::read_dir(&directory)
@@ -188,7 +193,7 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
         let expected = check_claims(&plan, &whole, &limits(&plan)).unwrap();
         let mut seen = 0;
         let outcome = parts(&plan, &file).check(Some(&limits(&plan)), &[], &mut |part| {
-            seen += part.ops.len() as u64;
+            seen += part.operations.ops.len() as u64;
         });
         let Outcome {
             run: sample,
@@ -196,7 +201,7 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
             gap,
         } = outcome.unwrap();
         assert_eq!(gap, None);
-        assert_eq!((seen, &sample.history.ops), (OPS, &whole.history.ops));
+        assert_eq!((seen, &sample.operations.ops), (OPS, &whole.operations.ops));
         assert_eq!(found.claims.len(), expected.claims.len(), "{flaw:?}");
         for (found, expected) in found.claims.iter().zip(&expected.claims) {
             assert_eq!(
@@ -232,7 +237,7 @@ fn a_history_has_the_same_verdicts_in_parts_as_whole() {
         assert_eq!(found.counterexample.is_none(), flaw == Flaw::None);
         for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
             assert_eq!(
-                shown.start_ns, whole.history.ops[shown.index as usize].invoked_ns,
+                shown.start_ns, whole.operations.ops[shown.index as usize].invoked_ns,
                 "{flaw:?}"
             );
         }

@@ -5,13 +5,14 @@ use std::ops::ControlFlow;
 use splitbrain_check::abbreviate::shortened;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::Entry;
-use splitbrain_checker::history::{History, Op, OpIndex};
+use splitbrain_checker::history::OpIndex;
 use splitbrain_reports::results::CounterexampleOp;
 
 use super::Streamed;
-use crate::check::partition::{empty, sample::Sample};
+use crate::check::sample::Sample;
 use crate::check::{RunHistory, run_history};
 use crate::failure::{Failure, Result};
+use splitbrain_check::Operation;
 
 /// Callers see the ops in batches of this size.
 const BATCH_OPS: usize = 4096;
@@ -21,51 +22,54 @@ const NEAR_OPS: u64 = 200;
 const TEXT_CHARS_MAX: usize = 200;
 
 impl Streamed<'_> {
-    fn visit(&self, mut each: impl FnMut(Op, Entry)) -> Result<()> {
+    fn visit(&self, mut each: impl FnMut(Operation, Entry)) -> Result<()> {
         let scanned = self.stream.scan(&mut |entry| {
             let call = entry.outline();
-            each(
-                run_history::as_op(call, run_history::place(call, self.plan), self.ops),
-                entry,
-            );
+            let place = run_history::place(call, self.plan);
+            each(run_history::operation(call, place, self.ops), entry);
             ControlFlow::Continue(())
         });
         scanned.map_err(|error| Failure::Input(error.to_string()))
     }
 
-    /// Passes all [requests](RunHistory::into_requests) to `each`, in batches.
-    pub(in crate::check) fn requests(&self, each: &mut dyn FnMut(&History)) -> Result<()> {
-        let mut batch = empty(self.plan);
+    /// Lets `add` extend a batch for each operation, and passes the batches to `each`.
+    fn in_batches(
+        &self,
+        each: &mut dyn FnMut(&RunHistory<'_>),
+        mut add: impl FnMut(&mut Vec<Operation>, Operation, &Entry),
+    ) -> Result<()> {
+        let mut batch = RunHistory::without_values(run_history::empty(self.plan.header()), Vec::new());
         self.visit(|op, entry| {
-            batch
-                .ops
-                .extend(run_history::requests(op, entry.outline(), self.ops));
-            if batch.ops.len() >= BATCH_OPS {
+            add(&mut batch.operations.ops, op, &entry);
+            if batch.operations.ops.len() >= BATCH_OPS {
                 each(&batch);
-                batch.ops.clear();
+                batch.operations.ops.clear();
             }
         })?;
         each(&batch);
         Ok(())
     }
 
+    /// Passes all [requests](RunHistory::into_requests) to `each`, in batches.
+    pub(in crate::check) fn requests(&self, each: &mut dyn FnMut(&RunHistory<'_>)) -> Result<()> {
+        self.in_batches(each, |batch, op, entry| {
+            batch.extend(run_history::requests(op, entry.outline(), self.ops));
+        })
+    }
+
     /// A sample of a history of so many `ops`, without their descriptions. `each` sees all ops, in batches.
     pub(in crate::check) fn sample(
         &self,
         ops: u64,
-        each: &mut dyn FnMut(&History),
+        each: &mut dyn FnMut(&RunHistory<'_>),
     ) -> Result<RunHistory<'static>> {
-        let (mut sample, mut batch) = (Sample::new(ops), empty(self.plan));
-        self.visit(|op, entry| {
-            sample.push(OpIndex(entry.position()), &op);
-            batch.ops.push(op);
-            if batch.ops.len() == BATCH_OPS {
-                each(&batch);
-                batch.ops.clear();
-            }
+        let mut sample = Sample::new(ops);
+        self.in_batches(each, |batch, op, entry| {
+            sample.push(OpIndex(entry.position()), op);
+            batch.push(op);
         })?;
-        each(&batch);
-        let mut run = RunHistory::of_registers(sample.finish(empty(self.plan)).0);
+        let (operations, _) = sample.finish(run_history::empty(self.plan.header()));
+        let mut run = RunHistory::without_values(operations, Vec::new());
         if self.stream.is_truncated() {
             run.warnings
                 .push("the last line is truncated and was not checked".to_owned());
@@ -79,25 +83,22 @@ impl Streamed<'_> {
         run: &mut RunHistory<'_>,
         shown: &[CounterexampleOp],
     ) -> Result<()> {
-        let sampled = std::mem::take(&mut run.history.origin);
-        run.history.ops = Vec::new();
-        let (history, texts, mut total) = (&mut run.history, &mut run.sample_texts, 0);
+        let (mut operations, mut texts) = (run_history::empty(self.plan.header()), Vec::new());
+        let mut total = 0;
         self.visit(|op, entry| {
             let index = OpIndex(entry.position());
+            let is_near = |op: &CounterexampleOp| op.index.abs_diff(index.0.into()) <= NEAR_OPS;
             total += 1;
-            if sampled.binary_search(&index).is_ok()
-                || shown
-                    .iter()
-                    .any(|op| op.index.abs_diff(index.0.into()) <= NEAR_OPS)
-            {
-                history.origin.push(index);
-                history.ops.push(op);
+            if run.operations.origin.binary_search(&index).is_ok() || shown.iter().any(is_near) {
+                operations.origin.push(index);
+                operations.ops.push(op);
                 texts.push(text(&entry.into_call()));
             }
         })?;
-        if history.ops.len() == total {
-            history.origin.clear();
+        if operations.ops.len() == total {
+            operations.origin.clear();
         }
+        run.replace_sample(operations, texts);
         Ok(())
     }
 }

@@ -326,7 +326,7 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
 
 fn assert_refers_to(whole: &RunHistory<'_>, found: &Outcome, case: &str) {
     for shown in found.counterexample.iter().flat_map(|found| &found.ops) {
-        let op = &whole.history.ops[shown.index as usize];
+        let op = &whole.operations.ops[shown.index as usize];
         assert_eq!(shown.start_ns, op.invoked_ns, "{case}");
     }
 }
@@ -461,9 +461,14 @@ fn a_sample_has_the_ops_and_descriptions_of_the_loaded_history() {
             Streamed::of(&plan, file.path()).unwrap(),
         );
         let mut seen = 0;
-        let mut sample = streamed.sample(1, &mut |batch| seen += batch.ops.len()).unwrap();
+        let mut sample = streamed
+            .sample(1, &mut |batch| seen += batch.operations.ops.len())
+            .unwrap();
         streamed.describe(&mut sample, &[]).unwrap();
-        assert_eq!((seen, &sample.history), (whole.history.ops.len(), &whole.history));
+        assert_eq!(
+            (seen, &sample.operations),
+            (whole.operations.ops.len(), &whole.operations)
+        );
         assert_eq!(sample.texts(), whole.texts());
     }
 }

@@ -8,7 +8,6 @@ mod onset;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
-use splitbrain_checker::history::History;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::assessment::{Finding, FindingKind};
@@ -22,6 +21,7 @@ use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
 use crate::store::RunDirectory;
+use splitbrain_check::Operations;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How many operations, faults and leader changes are listed.
@@ -130,7 +130,7 @@ pub(super) fn explain(
     plan: &Plan,
     results: &RunResults,
     nemesis: &[NemesisEvent],
-    (history, stale): (&History, &[ReadStaleness]),
+    (history, stale): (&Operations, &[ReadStaleness]),
 ) -> (Cause, Excerpt) {
     let mut cause = Cause::default();
     let irregular = elections::irregularities(plan, nemesis);
@@ -391,7 +391,7 @@ fn leader_changes(results: &RunResults, nemesis: &[NemesisEvent], start_ns: u64,
 }
 
 /// The number and the time span of the stale reads of the violated read mode.
-fn others(results: &RunResults, history: &History, stale: &[ReadStaleness]) -> Option<String> {
+fn others(results: &RunResults, history: &Operations, stale: &[ReadStaleness]) -> Option<String> {
     let found = results.counterexample.as_ref()?;
     let claim = results
         .claims

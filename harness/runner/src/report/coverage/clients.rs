@@ -2,19 +2,22 @@
 //!
 //! Reads tell less: most systems have some that any node answers at any time.
 
-use splitbrain_checker::history::{Action, History, Op, Outcome};
+use splitbrain_checker::history::Outcome;
 use splitbrain_nemesis::node::Node;
 
 use super::anchors::Anchor;
+use splitbrain_check::OpKind;
+use splitbrain_check::Operation;
+use splitbrain_check::Operations;
 
 /// The sentence, if anybody wrote before `end_ns`.
-pub(super) fn tell(anchor: &Anchor, end_ns: u64, history: &History) -> Option<(u64, String)> {
+pub(super) fn tell(anchor: &Anchor, end_ns: u64, history: &Operations) -> Option<(u64, String)> {
     let ops = &history.ops;
     let first = ops.partition_point(|op| op.invoked_ns < anchor.at_ns);
     let within = ops[first..].iter().take_while(|op| op.invoked_ns < end_ns);
     // The best that happened to writes at nodes that were struck, and to all others.
     let mut best: [Option<Outcome>; 2] = [None; 2];
-    for op in within.filter(|op| matches!(op.action, Action::Write { .. })) {
+    for op in within.filter(|op| op.kind == OpKind::Write) {
         let name = op.node.and_then(|node| history.nodes.get(usize::from(node.0)));
         let Some(node) = name.and_then(|name| name.parse::<Node>().ok()) else {
             continue;
@@ -41,7 +44,7 @@ pub(super) fn tell(anchor: &Anchor, end_ns: u64, history: &History) -> Option<(u
 }
 
 /// What the client had heard by then.
-fn outcome_by(op: &Op, end_ns: u64) -> Outcome {
+fn outcome_by(op: &Operation, end_ns: u64) -> Outcome {
     match op.completed_ns {
         Some(completed_ns) if completed_ns < end_ns => op.outcome,
         _ => Outcome::Info,

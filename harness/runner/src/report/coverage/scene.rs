@@ -1,6 +1,6 @@
 //! The input of coverage.
 
-use splitbrain_checker::history::History;
+use splitbrain_check::Operations;
 use splitbrain_nemesis::network::capture::CapturedSegments;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
 
@@ -14,7 +14,7 @@ pub(crate) struct Observed<'a> {
     /// The roles in which nodes were seen.
     pub(crate) nemesis: &'a [NemesisEvent],
     /// What clients saw.
-    pub(crate) history: &'a History,
+    pub(crate) history: &'a Operations,
     /// When the load began and ended, on the history's clock.
     pub(crate) load_ns: (u64, u64),
 }

@@ -82,7 +82,7 @@ fn sights(
         heard: &heard,
         faults,
         nemesis,
-        history: &history,
+        history: &(&history).into(),
         load_ns: (500 * MS, 5000 * MS),
     };
     Sights::collect(scene).sights

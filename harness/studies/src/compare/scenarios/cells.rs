@@ -21,6 +21,7 @@ use super::plan::{Group, Subject};
 use super::stalled_clock;
 use splitbrain_systems::{Asked, OfferedMode};
 
+use crate::check::RunHistory;
 use crate::check::anomaly_names::naming;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
@@ -67,6 +68,8 @@ pub(super) struct Finished<'a> {
     pub(super) label: &'a str,
     pub(super) test: &'a Plan,
     pub(super) results: &'a RunResults,
+    pub(super) run: &'a RunHistory<'a>,
+    /// The registers of `run`.
     pub(super) history: &'a History,
     /// Whether the driver sends requests to other nodes than the client's own.
     pub(super) is_routed: bool,
@@ -183,7 +186,7 @@ impl Finished<'_> {
         }
         let held = Consistency::ALL.into_iter();
         let held: Vec<Consistency> = held.filter(|model| models.holds(*model) == Some(true)).collect();
-        let have_moved = clients_moved(&part, &[index]);
+        let have_moved = clients_moved(&self.run.operations, &[index]);
         let model = held
             .iter()
             .find(|model| is_reportable(**model, &claim.claim, have_moved));

@@ -177,14 +177,16 @@ impl Column {
     ) -> Result<Vec<Observation>> {
         let (subject, planned, group) = (job.subject, &job.run, &job.group);
         let directory = RunDirectory::open(&stored.directory)?;
-        let read = RunHistory::read(&planned.test, &directory.history());
+        let run = RunHistory::read(&planned.test, &directory.history());
+        let run = run.map_err(|error| Failure::host(error.to_string()))?;
         let driver = subject.entrant.system.properties().driver;
         let finished = Finished {
             scenario: self.scenario,
             label: &subject.entrant.label(),
             test: &planned.test,
             results: &stored.results,
-            history: &read.map_err(|error| Failure::host(error.to_string()))?.history,
+            run: &run,
+            history: run.registers().expect("a scenario has the register workload"),
             is_routed: driver.routes_requests(),
             connects_to_leader: driver.connects_to_leader(),
             has_client_programs: driver.starts_programs(),

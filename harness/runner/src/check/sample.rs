@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
-use splitbrain_checker::history::{Action, History, Key, Op, OpIndex, Outcome};
+use splitbrain_check::{OpKind, Operation, Operations};
+use splitbrain_checker::history::{Action, History, Key, OpIndex, Outcome};
 use splitbrain_reports::{ReadStaleness, sample_step};
 
 /// This many of the first and of the last ok ops of each kind are kept. They show that clients were served before and after the faults.
@@ -12,18 +13,18 @@ const EDGE_OPS: usize = 200;
 const STALE_READS: usize = 10_000;
 const NEAR_OPS: usize = 10_000;
 
-/// The action, the read mode of a read, and whether it saw a value.
-type Kind = (std::mem::Discriminant<Action>, Option<u8>, bool);
+/// The kind, the read mode of a read, and whether it saw a value.
+type Kind = (OpKind, Option<u8>, bool);
 
-pub(in crate::check) struct Sample {
+pub(super) struct Sample {
     step: u32,
-    ops: BTreeMap<OpIndex, Op>,
-    edges: HashMap<Kind, (usize, VecDeque<(OpIndex, Op)>)>,
+    ops: BTreeMap<OpIndex, Operation>,
+    edges: HashMap<Kind, (usize, VecDeque<(OpIndex, Operation)>)>,
     stale: Vec<ReadStaleness>,
 }
 
 impl Sample {
-    pub(in crate::check) fn new(ops: u64) -> Self {
+    pub(super) fn new(ops: u64) -> Self {
         Self {
             step: sample_step(ops),
             ops: BTreeMap::new(),
@@ -33,28 +34,21 @@ impl Sample {
     }
 
     /// Sees each op, in the order of their invocations or their completions.
-    pub(in crate::check) fn push(&mut self, index: OpIndex, op: &Op) {
+    pub(super) fn push(&mut self, index: OpIndex, op: Operation) {
         let mut is_kept = index.0.is_multiple_of(self.step);
         if op.outcome == Outcome::Ok {
-            let mode = op
-                .read_mode
-                .filter(|_| op.action == Action::Read)
-                .map(|mode| mode.0);
-            let kind = (
-                std::mem::discriminant(&op.action),
-                mode,
-                op.observed.flatten().is_some(),
-            );
+            let mode = op.read_mode.filter(|_| op.is_read()).map(|mode| mode.0);
+            let kind = (op.kind, mode, op.observed().flatten().is_some());
             let (count, last) = self.edges.entry(kind).or_default();
             *count += 1;
             is_kept |= *count <= EDGE_OPS;
             if last.len() == EDGE_OPS {
                 last.pop_front();
             }
-            last.push_back((index, op.clone()));
+            last.push_back((index, op));
         }
         if is_kept {
-            self.ops.insert(index, op.clone());
+            self.ops.insert(index, op);
         }
     }
 
@@ -75,7 +69,7 @@ impl Sample {
         for (index, op) in indices.iter().zip(&ordered.ops) {
             if matches!(op.action, Action::Write { value } | Action::Cas { to: value, .. } if seen.contains(&(op.key, value)))
             {
-                self.ops.insert(*index, op.clone());
+                self.ops.insert(*index, op.into());
             }
         }
         for read in stale
@@ -83,7 +77,7 @@ impl Sample {
             .step_by((stale.len() * parts).div_ceil(STALE_READS).max(1))
         {
             let at = read.op_index.0 as usize;
-            self.ops.insert(indices[at], ordered.ops[at].clone());
+            self.ops.insert(indices[at], (&ordered.ops[at]).into());
             self.stale.push(ReadStaleness {
                 op_index: indices[at],
                 ..*read
@@ -103,12 +97,12 @@ impl Sample {
             .skip(middle.saturating_sub(NEAR_OPS / 2))
             .take(NEAR_OPS);
         for at in near.chain(shown) {
-            self.ops.insert(indices[*at], part.ops[*at].clone());
+            self.ops.insert(indices[*at], (&part.ops[*at]).into());
         }
     }
 
     /// The ops, with the names of `empty`, and the stale reads by their positions among them.
-    pub(in crate::check) fn finish(mut self, empty: History) -> (History, Vec<ReadStaleness>) {
+    pub(super) fn finish(mut self, empty: Operations) -> (Operations, Vec<ReadStaleness>) {
         self.ops
             .extend(self.edges.into_values().flat_map(|(_, last)| last));
         let (origin, ops): (Vec<OpIndex>, _) = self.ops.into_iter().unzip();
@@ -119,6 +113,6 @@ impl Sample {
             .into_iter()
             .map(|(op_index, read)| ReadStaleness { op_index, ..*read })
             .collect();
-        (History { ops, origin, ..empty }, stale)
+        (Operations { ops, origin, ..empty }, stale)
     }
 }
