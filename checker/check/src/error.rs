@@ -1,5 +1,7 @@
 //! Why a history cannot be checked.
 
+use splitbrain_checker::history::ReadError;
+
 /// An error of a check. An inconclusive check is an outcome, not an error.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -12,8 +14,11 @@ pub enum Error {
     /// The custom checker of this name panicked.
     #[error("the checker `{0}` panicked; its message is on standard error")]
     Panicked(&'static str),
-    /// A flat representation cannot decide the claim, or cannot explain the verdict.
-    #[error("the flat representation of the history is insufficient; read it as calls")]
+    /// A streamed history cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// A flat or streamed history cannot decide the claim, or cannot explain the verdict.
+    #[error("this representation of the history is insufficient; read it as calls")]
     NeedsCalls,
 }
 

@@ -1,7 +1,7 @@
 //! Checks a history against a claim. [`check`] selects among the algorithms of `splitbrain-checker` and
 //! `splitbrain-isolation`, or calls a [`custom::Checker`]. Runs, the simulator and the `check` command all use it.
 //!
-//! This crate is internal to Splitbrain: its API can change in any release. It reads no files and prints nothing.
+//! This crate is internal to Splitbrain: its API can change in any release. It opens no files and prints nothing.
 
 pub mod abbreviate;
 mod calls;
@@ -17,14 +17,16 @@ mod ignored;
 pub mod isolation;
 mod model;
 mod naming;
-pub mod observations;
+mod observations;
 mod operation;
 mod options;
 mod outcome;
 mod prepare;
 mod registers;
-pub mod rules;
+mod rules;
+mod selected;
 mod stored;
+mod streamed;
 mod weak_models;
 
 use std::path::Path;
@@ -44,7 +46,9 @@ pub use options::{CheckOptions, Host, RunTimes};
 pub use outcome::{Certified, Left, Outcome};
 pub use prepare::{as_registers, native_model, prepare};
 pub use registers::{Registers, held_over};
+pub use selected::{Selected, Workload};
 pub use stored::{Answered, Counterexample, CounterexampleOp, CycleStep, FaultInForce};
+pub use streamed::Streamed;
 
 /// A history in one of its representations. None is copied to select an algorithm.
 #[derive(Clone, Copy)]
@@ -55,11 +59,15 @@ pub enum Input<'a> {
     Calls {
         /// The history that they were taken from.
         source: &'a Imported,
-        /// All of its calls, or those of some read modes.
+        /// Its calls.
         calls: &'a Calls,
         /// Its name in error messages.
         file: &'a Path,
     },
+    /// The calls of some read modes of a run.
+    Selected(Selected<'a>),
+    /// The same for a run that is too long to load.
+    Streamed(Streamed<'a>),
     /// Registers from the fast reader of EDN, which can be checked only for linearizability.
     FlatRegisters {
         /// The operations.
@@ -79,18 +87,24 @@ pub enum Input<'a> {
 /// Checks a history against a claim, within the limits of `options`.
 ///
 /// # Errors
-/// If the claim does not apply to the history, or an operation does not belong to the model. A flat representation may
+/// If the claim does not apply to the history, or an operation does not belong to the model. A flat or streamed history may
 /// give [`Error::NeedsCalls`].
 pub fn check(history: Input<'_>, claim: &Claim, options: &CheckOptions) -> Result<Outcome> {
     let mut outcome = match history {
         Input::Registers(_) if let Some(level) = claim.level() => {
             return Err(isolation::refusal(Path::new("the history"), level, "registers"));
         }
+        Input::Registers(registers) if !options.explains => {
+            registers::decide(registers, claim.consistency(), options)
+        }
         Input::Registers(registers) => match options.run {
             Some(run) => registers::check_run(registers, claim.consistency(), run, options),
             None => registers::check_file(registers, claim.consistency(), options),
         },
         Input::Calls { source, calls, file } => calls::check(source, calls, file, claim, options)?,
+        // These name their anomalies by their workload.
+        Input::Selected(selected) => return selected.check(claim, options),
+        Input::Streamed(streamed) => return streamed.check(claim, options),
         Input::FlatRegisters { history, has_keys } => {
             flat::check_registers(history, has_keys, claim, options).ok_or(Error::NeedsCalls)?
         }
@@ -98,11 +112,7 @@ pub fn check(history: Input<'_>, claim: &Claim, options: &CheckOptions) -> Resul
             flat::check_txns(txns, is_too_long, claim, options).ok_or(Error::NeedsCalls)?
         }
     };
-    outcome.anomaly = outcome
-        .explanation
-        .as_ref()
-        .and_then(|it| it.class)
-        .map(str::to_owned);
+    outcome.anomaly = outcome.class().map(str::to_owned);
     Ok(outcome)
 }
 

@@ -75,7 +75,7 @@ pub(crate) fn of_registers(history: &History) -> Option<Weakness> {
 
 /// The kinds of evidence that the calls of a history have provided so far.
 #[derive(Default)]
-pub struct Evidence {
+pub(crate) struct Evidence {
     has_read: bool,
     has_update: bool,
     /// Whether a read returned an element, which shows that an indeterminate update succeeded.
@@ -84,7 +84,7 @@ pub struct Evidence {
 
 impl Evidence {
     /// Takes a call into account.
-    pub fn add(&mut self, call: &Call, model: Model) {
+    pub(crate) fn add(&mut self, call: &Call, model: Model) {
         self.has_read |= model.observes(call);
         if call.outcome == OpOutcome::Ok {
             self.has_update |= model.may_update(call);
@@ -95,7 +95,7 @@ impl Evidence {
     }
 
     /// Why a valid verdict would be weak evidence. Once this is `None`, further calls do not change it.
-    pub fn weakness(&self, model: Model) -> Option<Weakness> {
+    pub(crate) fn weakness(&self, model: Model) -> Option<Weakness> {
         match model.built_in() {
             None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
             Some(_) if !self.has_read => Some(Weakness::NothingRead),

@@ -34,6 +34,7 @@ pub struct CheckOptions {
     /// Set for the history of a run. Its workload defines the initial values, and its own rules decide whether it read
     /// enough.
     pub run: Option<RunTimes>,
+    pub(crate) explains: bool,
     time_limit: Duration,
     deadline: Option<Instant>,
     pub(crate) host: Host,
@@ -48,6 +49,7 @@ impl CheckOptions {
             threads: None,
             certifies: false,
             run: None,
+            explains: true,
             time_limit,
             deadline: Instant::now().checked_add(time_limit),
             host,
@@ -68,6 +70,16 @@ impl CheckOptions {
     pub fn is_of_load(&self, invoked_ns: u64) -> bool {
         let end_ns = self.run.and_then(|run| run.load_end_ns);
         end_ns.is_none_or(|end_ns| invoked_ns <= end_ns)
+    }
+
+    /// The same for a quick check. Its outcome may have no reason or counterexample, and may be unknown where a full
+    /// check decides.
+    #[must_use]
+    pub fn verdict_only(&self) -> Self {
+        Self {
+            explains: false,
+            ..self.clone()
+        }
     }
 
     pub(crate) fn without_certificate(&self) -> Self {

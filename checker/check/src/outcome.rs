@@ -50,6 +50,11 @@ pub enum Certified {
 }
 
 impl Outcome {
+    /// The class of the anomaly that its explanation shows.
+    pub(crate) fn class(&self) -> Option<&'static str> {
+        self.explanation.as_ref()?.class
+    }
+
     /// A verdict on so many ops, with its reason.
     #[must_use]
     pub fn new(ops: usize, verdict: ClaimVerdict, reason: String) -> Self {

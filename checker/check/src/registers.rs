@@ -69,6 +69,17 @@ pub(crate) fn check_file(registers: Registers<'_>, wanted: Consistency, options:
     checked
 }
 
+/// Only the verdict, if the order of the versions or a linearization decides it.
+pub(crate) fn decide(registers: Registers<'_>, wanted: Consistency, options: &CheckOptions) -> Outcome {
+    let (history, versions) = (registers.history, registers.versions.unwrap_or_default());
+    let verdict = match Models::new(history, versions, &options.limits()).holds(wanted) {
+        Some(true) => ClaimVerdict::Valid,
+        Some(false) => ClaimVerdict::Invalid,
+        None => ClaimVerdict::Unknown,
+    };
+    Outcome::empty(history.ops.len(), verdict)
+}
+
 /// Checks the history of a run. If that waited for its registers to converge, its final reads decide `eventual`.
 pub(crate) fn check_run(
     registers: Registers<'_>,

@@ -199,7 +199,7 @@ pub(crate) fn of_report(
 }
 
 /// The same if `calls` need only include the counterexample. The history has `ops` operations.
-pub fn of_excerpt(
+pub(crate) fn of_excerpt(
     calls: &Calls,
     ops: usize,
     report: RuleReport,

@@ -154,7 +154,7 @@ fn by_values(method: Method, calls: &Calls, options: &CheckOptions) -> Result<Ou
 pub(crate) fn by_level(calls: &Calls, level: Level, options: &CheckOptions) -> Result<Outcome, BadCall> {
     // Its errors use the terms of registers, and isolation levels do not exclude a read from the future.
     let mut legal = by_values(Method::Sessions(Consistency::Legal), calls, options)?;
-    if legal.explanation.as_ref().and_then(|it| it.class) == Some("future-read") {
+    if legal.class() == Some("future-read") {
         legal
             .counterexample
             .iter_mut()

@@ -33,6 +33,7 @@ impl From<splitbrain_check::Error> for Failure {
         match error {
             splitbrain_check::Error::Usage(message) => Self::Usage(message),
             splitbrain_check::Error::Input(message) => Self::Input(message),
+            splitbrain_check::Error::Read(error) => Self::Input(error.to_string()),
             other => Self::host(other.to_string()),
         }
     }

@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use splitbrain_check::abbreviate::shortened;
 use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
-use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::ReadModeId;
-use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
+use splitbrain_reports::results::{Claim, ClaimVerdict};
 
 use super::claim_checker::{ClaimChecker, Context};
 use super::leases::Tolerance;
@@ -21,6 +19,7 @@ use crate::output;
 use crate::workload::ops::{EVENTUAL, Effect};
 use crate::workload::{Model, Ops};
 use splitbrain_check::{Operation, Operations};
+use splitbrain_check::{Selected, Workload};
 
 /// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
 pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
@@ -58,33 +57,6 @@ impl Errors {
 /// Whether a call in this read mode is checked for `modes`: it is an update, or a read of one of them.
 pub(super) fn is_selected(ops: &Ops, call: &Call, mode: Option<ReadModeId>, modes: &[usize]) -> bool {
     mode.is_some_and(|mode| modes.contains(&mode.0.into())) || ops.effect_of(call) != Effect::Reads
-}
-
-/// The finding for a verdict on `calls`, which are at these `positions` of the whole history.
-pub(super) fn finding(ops: &Ops, mut result: Outcome, calls: &[Call], positions: &[u32]) -> Outcome {
-    if let Some(found) = &mut result.counterexample {
-        let call = |op: &CounterexampleOp| &calls[op.index as usize];
-        let updates = found.ops.iter().map(call);
-        let updates: Vec<&Call> = updates
-            .filter(|call| ops.effect_of(call) == Effect::Writes)
-            .collect();
-        for op in &mut found.ops {
-            let short = ops.model.built_in().and_then(|_| shortened(call(op), &updates));
-            op.text = short.unwrap_or_else(|| op.text.clone());
-            op.index = u64::from(positions[op.index as usize]);
-        }
-    }
-    let kind = result
-        .explanation
-        .as_ref()
-        .and_then(|it| it.class)
-        .unwrap_or("wrong");
-    Outcome {
-        model: Some(ops.model),
-        anomaly: (result.verdict == ClaimVerdict::Invalid).then(|| format!("{kind}-{}", ops.model)),
-        shape: None,
-        ..result.with_inline_warnings()
-    }
 }
 
 pub(super) struct CallClaims<'a> {
@@ -154,22 +126,20 @@ impl<'a> CallClaims<'a> {
 
 impl ClaimChecker for CallClaims<'_> {
     fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome> {
-        let (model, (calls, indices)) = (self.ops.model, self.part(modes));
-        let history = Input::Calls {
+        let (model, (calls, positions)) = (self.ops.model, self.part(modes));
+        let selected = Selected {
             source: self.imported,
             calls: &calls,
+            positions: &positions,
             file: self.file,
+            workload: Workload {
+                model,
+                effect: &|call| self.ops.effect_of(call),
+            },
+            is_complete: self.context.is_complete,
         };
-        let by = |claim: &str| check(history, &splitbrain_check::Claim::named(model, claim), limits);
-        // A permanent loss is found at once, while the search for a linearization may take long.
-        let is_searched =
-            claim == Consistency::Linearizable.name() && model.is_eventual() && self.context.is_complete;
-        let lost = if is_searched { Some(by(EVENTUAL)?) } else { None };
-        let result = match lost.filter(|found| found.verdict == ClaimVerdict::Invalid) {
-            Some(lost) => lost,
-            None => by(claim)?,
-        };
-        Ok(finding(self.ops, result, &calls.calls, &indices))
+        let claim = splitbrain_check::Claim::named(model, claim);
+        Ok(check(Input::Selected(selected), &claim, limits)?)
     }
 
     fn is_joint(&self, _claim: &str) -> bool {

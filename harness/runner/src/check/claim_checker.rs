@@ -33,7 +33,7 @@ pub trait ClaimChecker {
 
     /// Whether the claim is certainly violated, where no explanation is needed.
     fn is_violated(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> bool {
-        let finding = self.check(claim, modes, limits);
+        let finding = self.check(claim, modes, &limits.verdict_only());
         finding.is_ok_and(|finding| finding.verdict == ClaimVerdict::Invalid)
     }
 

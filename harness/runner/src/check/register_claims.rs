@@ -108,11 +108,6 @@ impl ClaimChecker for RegisterClaims<'_> {
         })
     }
 
-    fn is_violated(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> bool {
-        let part = self.part(modes);
-        catalog::model(claim).is_ok_and(|model| self.models(&part, limits).holds(model) == Some(false))
-    }
-
     /// Linearizable read modes expose one register, so one order must explain the reads of all. The weaker models say nothing across
     /// modes.
     fn is_joint(&self, claim: &str) -> bool {

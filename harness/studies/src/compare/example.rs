@@ -2,15 +2,22 @@
 
 use std::cmp::Reverse;
 
+use crate::check::run_options;
+use crate::units::Span;
 use splitbrain_check::counterexample::outcome_name;
+use splitbrain_check::{Input, Registers, check};
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::history::VersionScope;
 use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value};
-use splitbrain_checker::linearizable::{Options, check_linearizable};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
+use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
+use std::time::Duration;
 
 const NS_PER_MS: f64 = 1e6;
 
+/// A proof has at most four operations, so its check never takes this long.
+const PROOF_TIME_LIMIT: Span = Span(Duration::from_secs(60));
 /// Candidates that are looked at. As a rule the first will do.
 const CANDIDATES_MAX: usize = 20;
 
@@ -114,9 +121,10 @@ impl<'a> Found<'a> {
             ops: self.all().into_iter().map(|(_, op)| as_write(op)).collect(),
             ..History::default()
         };
-        check_linearizable(&history, &Options::default())
-            .verdict
-            .is_invalid()
+        let registers = Input::Registers(Registers::new(&history, Some(VersionScope::None)));
+        let options = run_options(PROOF_TIME_LIMIT).verdict_only();
+        check(registers, &Consistency::Linearizable.into(), &options)
+            .is_ok_and(|outcome| outcome.verdict == ClaimVerdict::Invalid)
     }
 
     /// What is drawn, the read as the culprit.
@@ -180,6 +188,7 @@ fn value_shown(op: &Op) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use splitbrain_checker::history::{ProcessId, Version};
+    use splitbrain_checker::linearizable::{Options, check_linearizable};
     use splitbrain_checker::staleness::staleness;
 
     use super::*;

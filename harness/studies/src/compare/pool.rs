@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use splitbrain_checker::consistency::{Consistency, Models};
+use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Outcome, ReadModeId, VersionScope};
-use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_checker::versions::Ordered;
@@ -18,6 +17,7 @@ use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::long::Long;
 use crate::check::results;
+use crate::check::run_options;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::config::defaults::OK_OPS_MIN;
@@ -28,6 +28,7 @@ use crate::report::quorums::Cuts;
 use crate::store::RunDirectory;
 use crate::store::compaction;
 use crate::units::Span;
+use splitbrain_check::{Input, Registers, check};
 use splitbrain_check::{OpKind, Operation, Operations};
 
 /// Points of a curve that are kept: more than a plot can show.
@@ -413,13 +414,11 @@ impl Judged {
             return Ok(false);
         };
         let parsed = compaction::read_history(history).map_err(|error| Failure::host(error.to_string()))?;
-        let options = Options {
-            time_limit: Some(self.check_time_limit.0),
-            ..Options::default()
-        };
+        let options = run_options(self.check_time_limit).verdict_only();
         let ordered = Ordered::new(&parsed.history, Some(self.versions), self.must_differ);
         let part = ordered.history.for_read_mode(self.mode);
-        Ok(Models::new(&part, self.versions, &options).holds(model) == Some(true))
+        let registers = Input::Registers(Registers::new(&part, Some(self.versions)));
+        Ok(check(registers, &model.into(), &options)?.verdict == ClaimVerdict::Valid)
     }
 }
 

@@ -10,12 +10,14 @@ use crate::check::claims::context;
 use crate::check::run_options;
 
 use crate::check::RunHistory;
+use crate::check::run_history;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::history::{Buffer, Event, Response};
 use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
 use crate::workload::{Random, Thread};
+use splitbrain_check::{Claim, Input, check};
 
 const LOAD_STEPS: u64 = 150;
 
@@ -293,8 +295,9 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
         {
             let case = format!("{workload}, seed {seed}, {claim} {modes:?}");
             let expected = checker.check(claim, modes, &limits).unwrap();
-            let Ok(found) = streamed.check_streamed(claim, modes, &limits) else {
-                panic!("{case}: {:?}", streamed.check(claim, modes, &limits));
+            let found = match streamed.check_streamed(claim, modes, &limits) {
+                Err(splitbrain_check::Error::NeedsCalls) => None,
+                found => Some(found.expect(&case)),
             };
             coverage.loaded += u64::from(found.is_none());
             let found = found.unwrap_or_else(|| streamed.check(claim, modes, &limits).unwrap());
@@ -307,10 +310,10 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
             } else if found.verdict != ClaimVerdict::Valid && modes.len() == 2 {
                 let strongest = strongest_held(
                     whole.calls().unwrap(),
-                    streamed.model,
+                    streamed.ops.model.built_in().unwrap(),
                     &isolation::limits(&limits),
                 );
-                assert_eq!(streamed.strongest_held(modes, &limits), strongest, "{case}");
+                assert_eq!(streamed.strongest_levels(modes, &limits), strongest, "{case}");
             }
             coverage.invalid += u64::from(found.verdict == ClaimVerdict::Invalid);
             coverage.valid += u64::from(found.verdict == ClaimVerdict::Valid);
@@ -417,8 +420,11 @@ fn excerpts_of_valid_histories_show_no_violation() {
             let [faulty, correct] = files
                 .each_ref()
                 .map(|file| Streamed::of(&plan, file.path()).unwrap());
-            let proof =
-                (faulty.select(&[0, 1], &limits)).linearize(faulty.model, WINDOW_OPS, &limits.limits());
+            let proof = (faulty.select(&[0, 1], &limits)).linearize(
+                faulty.ops.model.built_in().unwrap(),
+                WINDOW_OPS,
+                &limits.limits(),
+            );
             let Some(Err(window)) = proof.unwrap() else {
                 continue;
             };
@@ -427,7 +433,13 @@ fn excerpts_of_valid_histories_show_no_violation() {
             }
             let selection = correct.select(&[0, 1], &limits);
             for excerpt in [selection.excerpt(&window), selection.prefix(&window)] {
-                let found = correct.check_excerpt(&excerpt.unwrap(), claim, &limits).unwrap();
+                let (source, model) = (&excerpt.unwrap().history, correct.ops.model);
+                let history = Input::Calls {
+                    source,
+                    calls: run_history::content(source).unwrap(),
+                    file: &correct.file,
+                };
+                let found = check(history, &Claim::named(model, claim), &limits).unwrap();
                 assert_ne!(
                     found.verdict,
                     ClaimVerdict::Invalid,

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use splitbrain_check::counterexample;
 use splitbrain_checker::consistency::{Consistency, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{self, History, Op, ReadModeId};
-use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row};
@@ -22,7 +20,9 @@ use super::stalled_clock;
 use splitbrain_systems::{Asked, OfferedMode};
 
 use crate::check::RunHistory;
-use crate::check::anomaly_names::naming;
+use crate::check::claim_checker::ClaimChecker;
+use crate::check::claims::context;
+use crate::check::run_options;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::claims::model_of;
 use crate::compare::{example, joint};
@@ -99,11 +99,13 @@ impl Finished<'_> {
             self.test.versions()?,
             self.test.has_exact_versions(),
         );
+        let checker = self.run.checker(context(self.test)?);
         let modes = self.test.read_modes.iter().enumerate();
         let observe = |(index, mode): (usize, &crate::config::plan::JudgedMode)| {
             let info = group.iter().find(|info| info.name == mode.name)?;
             let is_assumption_broken = subject.breaks_assumption(self.scenario, info);
-            let mut observation = self.observe(&ordered, index, info, is_assumption_broken, registry);
+            let mut observation =
+                self.observe((&ordered, &*checker), index, info, is_assumption_broken, registry);
             self.add_joint_violation(&mut observation.cell, index);
             Some(observation)
         };
@@ -130,7 +132,7 @@ impl Finished<'_> {
 
     fn observe(
         &self,
-        ordered: &Ordered<'_>,
+        (ordered, checker): (&Ordered<'_>, &dyn ClaimChecker),
         index: usize,
         info: &OfferedMode,
         is_assumption_broken: bool,
@@ -138,17 +140,21 @@ impl Finished<'_> {
     ) -> Observation {
         let (claim, id) = (&self.results.claims[index], ReadModeId(index as u8));
         let part = ordered.history.for_read_mode(id);
-        let options = Options {
-            time_limit: Some(self.test.check_time_limit.0),
-            ..Options::default()
-        };
-        let models = Models::new(&part, ordered.versions.unwrap_or_default(), &options);
-        let naming = naming(&ordered.history, ordered.versions, &self.test.read_modes);
+        let options = run_options(self.test.check_time_limit);
+        let models = Models::new(&part, ordered.versions.unwrap_or_default(), &options.limits());
         let is_violated = claim.verdict == ClaimVerdict::Invalid;
         let violated = model_of(&claim.claim).filter(|_| is_violated);
-        let refutation = violated.into_iter().chain(CANDIDATES).find_map(|model| {
-            let found = naming.name(models.check(model)).counterexample()?.clone();
-            Some((model, found))
+        let refuted = CANDIDATES
+            .into_iter()
+            .filter(|model| models.holds(*model) == Some(false));
+        let refutation = violated.into_iter().chain(refuted).find_map(|model| {
+            let outcome = checker.check(model.name(), &[index], &options).ok()?;
+            let found = Counterexample {
+                read_mode: claim.read_mode.clone(),
+                model: model.name().to_owned(),
+                ..outcome.counterexample?
+            };
+            Some((model, outcome.anomaly?, found))
         });
         let (mut cell, inconclusive) = (
             Cell::not_tested(self.label, &claim.read_mode, &claim.reason),
@@ -203,7 +209,7 @@ impl Finished<'_> {
         cell.model = model.map(|model| model.name().to_owned());
         cell.clients_moved = have_moved;
         cell.refused = cell.outcome == Outcome::Held && self.has_refused(id, info);
-        if let Some((model, found)) = refutation {
+        if let Some((model, anomaly, found)) = refutation {
             cell.refuted = Some(model.name().to_owned());
             // Stale reads also cause cycles, whose explanations assume that the reads are linearizable.
             let is_only_stale = !is_violated && model == Consistency::Linearizable;
@@ -211,14 +217,11 @@ impl Finished<'_> {
                 let episodes = Vec::from_iter(self.episodes(self.history));
                 is_only_stale.then(|| stale_example(&part, &episodes, &claim.read_mode))
             };
-            let (class, mut ops) = match unexcused.or_else(|| stalest().flatten()) {
-                Some(ops) => (AnomalyClass::StaleRead, ops),
-                None => (
-                    found.class,
-                    counterexample::of_registers(&found, &claim.read_mode, model),
-                ),
+            let (anomaly, mut ops) = match unexcused.or_else(|| stalest().flatten()) {
+                Some(ops) => (AnomalyClass::StaleRead.name().to_owned(), ops),
+                None => (anomaly, found),
             };
-            cell.anomaly = Some(class.name().to_owned());
+            cell.anomaly = Some(anomaly);
             cell.reason.clone_from(&ops.reason);
             ops.answered = responders::in_folder(self.directory, self.history, &ops, registry);
             cell.example = Some(Example {

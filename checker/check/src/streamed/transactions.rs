@@ -2,43 +2,24 @@
 
 use std::ops::ControlFlow;
 
-use splitbrain_check::isolation;
-use splitbrain_check::{CheckOptions, Outcome};
-use splitbrain_checker::codec::Stream;
-use splitbrain_checker::model::stream::Selection;
+use splitbrain_checker::ClaimVerdict;
 use splitbrain_isolation::{Level, check_levels};
-use splitbrain_reports::results::ClaimVerdict;
 
-use super::{Attempt, Streamed, calls};
-
-use crate::failure::Result;
-
-/// Shorter parts are checked together.
-const PART_OPS_MIN: u32 = if cfg!(test) { 8 } else { 2048 };
-
-/// The positions at which the parts begin. `None` if the history cannot be divided.
-pub(super) fn cuts(stream: &Stream) -> Option<Vec<u32>> {
-    let cuts = Selection::new(stream, |_| true, None, usize::MAX).cuts(PART_OPS_MIN);
-    cuts.ok().filter(|cuts| !cuts.is_empty())
-}
+use super::{Streamed, calls};
+use crate::{CheckOptions, Claim, Outcome, Result, isolation};
 
 impl Streamed<'_> {
     /// The first violation, or else the first part without a verdict.
-    pub(super) fn check_transactions(
-        &self,
-        selection: &Selection<'_>,
-        claim: &str,
-        limits: &CheckOptions,
-    ) -> Attempt {
+    pub(super) fn check_transactions(&self, claim: &Claim, limits: &CheckOptions) -> Result<Outcome> {
         let (mut worst, mut allowed, mut total) = (None::<Result<Outcome>>, Vec::new(), 0);
-        selection.parts(&self.cuts, |part| {
+        self.selection.parts(self.cuts, |part| {
             total += part.positions.len();
             // Each part has the whole time limit, until one exceeds it.
             let limits = match worst {
                 Some(_) => limits.clone(),
                 None => limits.renewed(),
             };
-            match self.check_excerpt(&part, claim, &limits) {
+            match self.selected(&part).check(claim, &limits) {
                 Ok(mut found) if found.verdict == ClaimVerdict::Valid => {
                     found.allowed.retain(|name| !allowed.contains(name));
                     allowed.append(&mut found.allowed);
@@ -56,13 +37,14 @@ impl Streamed<'_> {
             ClaimVerdict::Valid,
             isolation::held_despite(total, &allowed),
         );
-        Ok(worst.unwrap_or(Ok(Outcome { allowed, ..held }))?)
+        worst.unwrap_or(Ok(Outcome { allowed, ..held }))
     }
 
     /// The strongest isolation levels that held in every part, and whether all levels were decided.
-    pub(super) fn strongest_held(&self, modes: &[usize], limits: &CheckOptions) -> (Option<String>, bool) {
+    #[must_use]
+    pub fn strongest_levels(&self, limits: &CheckOptions) -> (Option<String>, bool) {
         let (mut held, mut undecided) = (Vec::from_iter(Level::all()), Vec::new());
-        let visited = self.select(modes, limits).parts(&self.cuts, |part| {
+        let visited = self.selection.parts(self.cuts, |part| {
             let report = check_levels(
                 calls(&part),
                 &isolation::limits_of_description(limits, calls(&part)),
