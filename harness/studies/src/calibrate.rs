@@ -44,6 +44,7 @@ pub(crate) fn schedule(variant: FaultSpec, wait: Duration, attempt: u64) -> Sche
         waits_for_load: true,
         failover_wait_ms: Some(Span(wait).as_millis()),
         repeat: None,
+        fit: None,
     }
 }
 

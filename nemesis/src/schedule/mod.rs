@@ -269,6 +269,26 @@ pub struct Schedule<F = FaultSpec> {
     /// Set if `events` consists of this many [repetitions](Self::repeated) of the same faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repeat: Option<NonZeroU32>,
+    /// Set if it was fitted into a time limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fit: Option<Fit>,
+}
+
+/// How a schedule fits into its time limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fit {
+    /// The number of faults for which there was no time, apart from fillers.
+    pub omitted: usize,
+    /// The number of faults at the end of the schedule that only fill the time.
+    pub fillers: usize,
+}
+
+impl Fit {
+    /// Counts the omission of this many faults at the end of the schedule.
+    pub fn omit_last(&mut self, faults: usize) {
+        self.omitted += faults.saturating_sub(self.fillers);
+        self.fillers = self.fillers.saturating_sub(faults);
+    }
 }
 
 impl Default for Schedule {
@@ -278,6 +298,7 @@ impl Default for Schedule {
             waits_for_load: false,
             failover_wait_ms: None,
             repeat: None,
+            fit: None,
         }
     }
 }

@@ -109,7 +109,7 @@ impl Sequence {
             builder.for_each(&mut parts, Builder::random_episodes);
             builder.for_each(&mut parts, Builder::pass);
         }
-        let mut faults = builder.faults;
+        let (mut faults, mut fit) = (builder.faults, None);
         for fault in &mut faults {
             let is_long = fault.stop_ms >= fault.start_ms + TAKEOVER_MS.0;
             fault.heal_after.extend(is_long.then_some(Wait::Takeover));
@@ -117,12 +117,16 @@ impl Sequence {
         if let Some(limit_ms) = self.limit_ms.filter(|_| required > 0) {
             let sizes = builder.episodes.iter().map(|(faults, _)| *faults);
             let episodes = shorten::ranked(&faults, sizes, required, &self.variants);
-            faults = shorten::fit(&episodes, end_ms, limit_ms)?;
+            let fitted = shorten::fit(&episodes, end_ms, limit_ms)?;
+            (faults, fit) = (fitted.0, Some(fitted.1));
         } else {
             let fitting = builder.episodes.iter().rfind(|(_, stop_ms)| *stop_ms <= end_ms);
             faults.truncate(fitting.map_or(0, |(faults, _)| *faults).max(required));
         }
-        Ok(with_waits(finish(faults, self.count)))
+        Ok(with_waits(Schedule {
+            fit,
+            ..finish(faults, self.count)
+        }))
     }
 }
 

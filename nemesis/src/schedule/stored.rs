@@ -28,6 +28,7 @@ impl<F> Schedule<F> {
             waits_for_load: self.waits_for_load,
             failover_wait_ms: self.failover_wait_ms,
             repeat: self.repeat,
+            fit: self.fit,
         })
     }
 }

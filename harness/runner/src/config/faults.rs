@@ -111,11 +111,6 @@ pub(super) fn complete(plan: &mut Plan) -> Result<()> {
     let may_adapt = scale.adapts() && generated.schedule.failover_wait_ms.is_some();
     let is_derived = plan.options.time_limit.is_none()
         && (plan.faults.is_paced || may_adapt || generated.time_limit != TIME_LIMIT_DEFAULT);
-    if plan.faults.is_paced && plan.options.time_limit.is_some() {
-        plan.draft().faults.first_pass = super::sequence::schedule(plan, &scale, (None, 0), None)?
-            .events
-            .len();
-    }
     let parts = plan.draft();
     (parts.faults.schedule, parts.load.time_limit) = (generated.schedule, generated.time_limit);
     parts.load.has_derived_time_limit = is_derived;

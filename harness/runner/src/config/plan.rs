@@ -184,9 +184,6 @@ pub struct FaultPlan<K = FaultKind, F: Ord = FaultSpec> {
     /// Whether they are the episodes of the default schedule.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paced: bool,
-    /// How many faults those episodes have without a time limit; 0 if the run has none.
-    #[serde(default)]
-    pub(crate) first_pass: usize,
     /// The faults that `--nemesis all` omitted on this host, in sentences.
     #[serde(rename = "unavailable_faults", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unavailable: Vec<String>,
@@ -205,7 +202,6 @@ impl Default for FaultPlan {
             variants: BTreeSet::new(),
             schedule: Schedule::default(),
             is_paced: false,
-            first_pass: 0,
             unavailable: Vec::new(),
             measured_failover_time: None,
             omission: None,

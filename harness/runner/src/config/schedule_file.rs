@@ -144,6 +144,7 @@ pub(super) fn read_with_names(
         waits_for_load: file.waits_for_load,
         failover_wait_ms: file.failover_wait.map(Span::as_millis),
         repeat: None,
+        fit: None,
     };
     schedule.validate(nodes).map_err(|error| fail(&error))?;
     for fault in &schedule.events {

@@ -82,7 +82,6 @@ impl StoredFaults {
             variants: variants.collect::<std::result::Result<_, _>>()?,
             schedule: self.schedule.resolve(known)?,
             is_paced: self.is_paced,
-            first_pass: self.first_pass,
             unavailable: self.unavailable,
             measured_failover_time: self.measured_failover_time,
             omission: self.omission,

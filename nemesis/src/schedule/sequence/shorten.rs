@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::GAP_MS;
-use crate::schedule::{FaultKind, FaultSpec, Intervals, ScheduleError, ScheduledFault};
+use crate::schedule::{FaultKind, FaultSpec, Fit, Intervals, ScheduleError, ScheduledFault};
 
 /// The percentage to which episodes are shortened before one is omitted, unless that one is required.
 const PERCENT_MIN: u64 = 60;
@@ -27,6 +27,7 @@ enum Rank {
 pub(super) struct Episode<'a> {
     faults: &'a [ScheduledFault],
     rank: Rank,
+    is_of_first_pass: bool,
 }
 
 fn shortened(ms: u64, percent: u64) -> u64 {
@@ -90,7 +91,11 @@ pub(super) fn ranked<'a>(
             }
         };
         let rank = faults.iter().map(rank).min().unwrap_or(Rank::Repetition);
-        episodes.push(Episode { faults, rank });
+        episodes.push(Episode {
+            faults,
+            rank,
+            is_of_first_pass: size <= pass,
+        });
         first = size;
     }
     episodes.sort_by_key(|episode| episode.rank);
@@ -98,17 +103,28 @@ pub(super) fn ranked<'a>(
 }
 
 /// The episodes in order from `head_ms` on, without those that would end after `end_ms`.
-fn packed(episodes: &[Episode<'_>], (head_ms, end_ms): (u64, u64), percent: u64) -> Vec<ScheduledFault> {
-    let (mut faults, mut now_ms) = (Vec::new(), head_ms);
+fn packed(
+    episodes: &[Episode<'_>],
+    (head_ms, end_ms): (u64, u64),
+    percent: u64,
+) -> (Vec<ScheduledFault>, Fit) {
+    let (mut faults, mut fit, mut now_ms) = (Vec::new(), Fit::default(), head_ms);
     for episode in episodes {
         let moved = episode.at(now_ms, percent);
         let stop_ms = moved.iter().map(|it| it.stop_ms).max().unwrap_or(now_ms);
         if stop_ms <= end_ms {
+            fit.fillers = if episode.is_of_first_pass {
+                0
+            } else {
+                fit.fillers + moved.len()
+            };
             faults.extend(moved);
             now_ms = stop_ms + shortened(GAP_MS.0, percent);
+        } else if episode.is_of_first_pass {
+            fit.omitted += moved.len();
         }
     }
-    faults
+    (faults, fit)
 }
 
 /// The faults of the [`ranked`] episodes that end by `end_ms`, in a load of `limit_ms`.
@@ -116,12 +132,12 @@ pub(super) fn fit(
     episodes: &[Episode<'_>],
     end_ms: u64,
     limit_ms: u64,
-) -> Result<Vec<ScheduledFault>, ScheduleError> {
+) -> Result<(Vec<ScheduledFault>, Fit), ScheduleError> {
     let head_ms = Intervals::for_time_limit(limit_ms).head_ms;
     let wanted = episodes.partition_point(|it| it.rank < Rank::Filler);
     let required = episodes.partition_point(|it| it.rank == Rank::Required);
     let fits = |episodes: &[Episode<'_>], percent| {
-        packed(episodes, (head_ms, end_ms), percent).len()
+        packed(episodes, (head_ms, end_ms), percent).0.len()
             == episodes.iter().map(|it| it.faults.len()).sum::<usize>()
     };
     let is_enough = |percent: &u64| {
@@ -135,9 +151,9 @@ pub(super) fn fit(
         )
     };
     let percent = (0..=100).rev().step_by(5).find(is_enough).unwrap_or(0);
-    let faults = packed(episodes, (head_ms, end_ms), percent);
+    let (faults, fit) = packed(episodes, (head_ms, end_ms), percent);
     if !faults.is_empty() {
-        return Ok(faults);
+        return Ok((faults, fit));
     }
     let length = |episode: &Episode<'_>| episode.at(0, 0).iter().map(|it| it.stop_ms).max();
     let (fault_ms, tail_ms) = (
@@ -160,16 +176,19 @@ mod tests {
 
     const KINDS: [FaultKind; 3] = [FaultKind::Partition, FaultKind::Kill, FaultKind::Pause];
 
-    fn generate(seed: u64, limit_ms: u64) -> Result<Schedule, ScheduleError> {
-        let sequence = Sequence {
+    fn sequence(limit_ms: u64) -> Sequence {
+        Sequence {
             kinds: KINDS.to_vec(),
             count: 5,
             nodes: Node::range(5),
             has_leader: true,
             limit_ms: Some(limit_ms),
             ..Sequence::default()
-        };
-        sequence.generate(seed, limit_ms - Intervals::for_time_limit(limit_ms).tail_ms)
+        }
+    }
+
+    fn generate(seed: u64, limit_ms: u64) -> Result<Schedule, ScheduleError> {
+        sequence(limit_ms).generate(seed, limit_ms - Intervals::for_time_limit(limit_ms).tail_ms)
     }
 
     #[test]
@@ -234,5 +253,24 @@ mod tests {
     #[test]
     fn a_limit_without_room_for_an_episode_is_an_error() {
         assert!(matches!(generate(1, 1_700), Err(ScheduleError::TooShort { .. })));
+    }
+
+    #[test]
+    fn an_omitted_episode_is_counted_even_if_others_take_its_place() {
+        let mut replaced = 0;
+        for seed in 0..50 {
+            let first_pass = Sequence {
+                limit_ms: None,
+                ..sequence(0)
+            };
+            let default = first_pass.generate(seed, 0).unwrap().events.len();
+            let schedule = generate(seed, 20_000).unwrap();
+            let omitted = schedule.fit.unwrap().omitted;
+            assert!(schedule.events.len() + omitted >= default, "{seed}");
+            replaced += usize::from(omitted > 0 && schedule.events.len() + omitted > default);
+            let long = generate(seed, 120_000).unwrap().fit.unwrap();
+            assert!(long.omitted == 0 && long.fillers > 0, "{seed}: {long:?}");
+        }
+        assert!(replaced > 0);
     }
 }

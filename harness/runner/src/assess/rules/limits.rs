@@ -16,6 +16,7 @@ use crate::config::derived::Adaptation;
 use crate::config::minority::partial_replicas;
 use crate::config::plan::Plan;
 use crate::config::voids_trust_in_clocks;
+use crate::output::plural;
 use crate::report::cause;
 use crate::workload::Model;
 
@@ -31,7 +32,7 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     ));
     let others = [
         without_volumes(run),
-        of_short_schedule(run),
+        of_short_schedule(plan),
         run.leases.as_ref().and_then(|it| it.limit(plan)),
         without_io_uring(&facts.teardown.without_io_uring),
         stall_limit(plan),
@@ -232,15 +233,18 @@ fn without_volumes(run: &Recording) -> Option<Limit> {
         .then(|| Limit::of_configuration("volumes", detail, None))
 }
 
-/// A time limit may leave no room for some of the default episodes.
-fn of_short_schedule(run: &Recording) -> Option<Limit> {
-    let faults = &run.plan.faults;
-    let (injected, all) = (faults.schedule.events.len(), faults.first_pass);
-    (injected < all && faults.omission.is_none() && !run.facts.is_shortened).then(|| {
-        let detail =
-            format!("the time limit left room for {injected} faults, and the default episodes have {all}");
-        Limit::of_configuration("short-schedule", detail, Some("omit --time-limit".to_owned()))
-    })
+/// There may be no time for some of the default episodes, or for the last faults of a stretched schedule.
+fn of_short_schedule(plan: &Plan) -> Option<Limit> {
+    let omitted = plan.faults.schedule.fit?.omitted;
+    let detail = format!(
+        "{} of the schedule did not fit into the load",
+        plural(omitted as u64, "fault")
+    );
+    let advice = match plan.options.time_limit {
+        Some(_) => "raise or omit --time-limit",
+        None => "give --failover-time, so that the schedule is planned for it",
+    };
+    (omitted > 0).then(|| Limit::of_configuration("short-schedule", detail, Some(advice.to_owned())))
 }
 
 /// The restart can explain lost data, so this limit is shown for a failed run too.

@@ -154,8 +154,9 @@ impl Pacer {
     }
 
     fn measure(&mut self, took: Duration, cluster: &impl Observer) {
-        self.failover.takeover = Some(took);
-        if self.scale.adapts() && self.scale.is_exceeded_by(took) {
+        // Each poll until the fault ends reports the same takeover.
+        let is_new = self.failover.takeover.replace(took) != Some(took);
+        if is_new && self.scale.adapts() && self.scale.is_exceeded_by(took) {
             let measured = Span::millis(Span(took).as_millis().next_multiple_of(100));
             let planned = TimeScale::of(&self.plan).map_or(1.0, |scale| scale.stretch());
             self.scale.failover_time = Some(measured.0);

@@ -117,6 +117,8 @@ fn waits_replace_later_faults_under_a_time_limit() {
     assert_eq!(adapted.load.time_limit, Span::seconds(120));
     assert!(2 * adapted.faults.schedule.events.len() < planned.faults.schedule.events.len());
     assert_eq!(adapted.faults.schedule.kinds(), planned.faults.kinds);
+    let omitted = |plan: &Plan| plan.faults.schedule.fit.unwrap().omitted;
+    assert!(omitted(&planned) == 0 && omitted(&adapted) > 0);
 }
 
 #[test]
