@@ -200,6 +200,27 @@ impl TestedSystem {
         properties.has_sessions || properties.driver.has_sessions()
     }
 
+    /// Whether it states that a majority suffices, so that it must serve while a corrupted minority does not.
+    #[must_use]
+    pub fn declares_majority(&self) -> bool {
+        matches!(self.0.source, Source::File(_)) && self.0.spec.majority
+    }
+
+    /// Whether its option `program` is the path of its server. A file without a `[server]` may use that name otherwise.
+    #[must_use]
+    pub fn has_program_option(&self) -> bool {
+        matches!(self.0.source, Source::Code(_)) || self.0.spec.has_server()
+    }
+
+    /// The name that all systems to which it can be upgraded share. `None` if their descriptions decide that.
+    #[must_use]
+    pub fn family(&self) -> Option<&str> {
+        match self.0.source {
+            Source::Code(_) => self.name().split('@').next(),
+            Source::File(_) => None,
+        }
+    }
+
     /// Whether [`Properties::bundled`] is set.
     #[must_use]
     pub fn is_bundled(&self) -> bool {

@@ -21,6 +21,10 @@ pub(crate) struct Profile {
     pub(crate) has_known_terms: bool,
     /// Whether a membership change or an action may erase the data of a node.
     pub(crate) erases_members: bool,
+    /// Whether it is known to keep its data on the disk that the faults affect.
+    pub(crate) uses_its_disk: bool,
+    /// Whether a few requests before the load must show that it implements the client protocol.
+    pub(crate) needs_preflight: bool,
 }
 
 impl Profile {
@@ -33,6 +37,8 @@ impl Profile {
         stops_at_crash: false,
         has_known_terms: true,
         erases_members: false,
+        uses_its_disk: true,
+        needs_preflight: false,
     };
     const THIRD_PARTY: Self = Self {
         disk_model: Model::Journaled,
@@ -43,6 +49,8 @@ impl Profile {
         stops_at_crash: true,
         has_known_terms: false,
         erases_members: true,
+        uses_its_disk: false,
+        needs_preflight: true,
     };
 
     pub(crate) fn of(system: &TestedSystem) -> Self {

@@ -340,8 +340,7 @@ pub(super) fn system_options(system: &TestedSystem, wanted: &[String]) -> Result
         let value = &references::substituted(value, &references::resolve(value, None)?);
         system.check_option(name, value).map_err(Failure::Usage)?;
         // Each node has its own working directory, and a bare name would be searched in the `PATH`.
-        let program = (name == PROGRAM && (!system.spec().has_file() || system.spec().has_server()))
-            .then(|| path::absolute(value).ok());
+        let program = (name == PROGRAM && system.has_program_option()).then(|| path::absolute(value).ok());
         let value = match program.flatten() {
             Some(program) => program.display().to_string(),
             None => value.to_owned(),

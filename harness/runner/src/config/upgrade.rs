@@ -111,19 +111,15 @@ pub(crate) fn check_differs(old: &[NodePlan], new: &[NodePlan]) -> Result<()> {
 
 /// What both versions must have in common.
 fn layout(system: &TestedSystem) -> impl PartialEq {
-    let properties = system.properties();
-    match system.spec() {
-        file if file.has_file() => (
-            properties.driver.name(),
-            Some((
-                file.protocol,
-                file.processes.is_empty(),
-                file.has_containers(),
-                file.groups.clone(),
-            )),
+    let spec = system.spec();
+    (
+        (system.family(), system.properties().driver.name(), spec.protocol),
+        (
+            spec.processes.is_empty(),
+            spec.has_containers(),
+            spec.groups.clone(),
         ),
-        _ => (system.name().split('@').next().unwrap_or_default(), None),
-    }
+    )
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use crate::cluster::deployment::Kind;
 use crate::cluster::view::View;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
+use crate::config::profile::Profile;
 use crate::config::registry::Registry;
 use crate::config::{self, claims};
 use crate::exit::Exit;
@@ -287,7 +288,7 @@ impl<'a> Stage {
         for (index, plan) in tests.iter().enumerate().filter(|(_, plan)| !plan.is_driverless()) {
             self.plan = plan.clone();
             let exchanges = match plan.ops() {
-                None if plan.spec().has_file() => self.try_requests(&view, true).await.1,
+                None if Profile::of(&self.system).needs_preflight => self.try_requests(&view, true).await.1,
                 _ => self.sample(&view, index).await?,
             };
             let has_failed = exchanges.iter().any(|exchange| exchange.result.is_err());

@@ -217,7 +217,7 @@ impl Stage {
             cluster: &cluster,
             journal: &journal,
             op_timeout: self.plan.load.op_timeout.0,
-            has_majority_quorums: self.system.spec().has_file() && self.system.spec().majority,
+            has_majority_quorums: self.system.declares_majority(),
         };
         let recovery_time = self.recovery_limits(running.start_up).recovery_time;
         let plan = self.plan.clone();

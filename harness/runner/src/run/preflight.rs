@@ -15,6 +15,7 @@ use super::live::Stage;
 use crate::cluster::view::View;
 use crate::config::catalog;
 use crate::config::derived::Adaptation;
+use crate::config::profile::Profile;
 use crate::output;
 use crate::recording::Event;
 use crate::workload::Weights;
@@ -111,8 +112,8 @@ impl Stage {
         view: &View,
         is_doctor: bool,
     ) -> (Result<(), (Option<SystemError>, String)>, Vec<Exchange>) {
-        let file = self.plan.spec();
-        let (Some(at), true, None) = (self.first_choice(view), file.has_file(), self.plan.ops()) else {
+        let (file, is_needed) = (self.plan.spec(), Profile::of(&self.system).needs_preflight);
+        let (Some(at), true, None) = (self.first_choice(view), is_needed, self.plan.ops()) else {
             return (Ok(()), Vec::new());
         };
         if file.maelstrom.is_some() || file.is_driverless() {

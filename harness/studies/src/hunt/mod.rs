@@ -266,7 +266,7 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     let groups = groups.filter(|_| !options.crash_points && options.strategy.is_empty());
     // Maelstrom programs fail over within a second or two, and the results of a test suite count only at speed 1.
     let is_server =
-        system.spec().has_file() && system.spec().as_maelstrom().is_none() && !system.spec().has_suite();
+        !system.is_bundled() && system.spec().as_maelstrom().is_none() && !system.spec().has_suite();
     let may_be_slow =
         is_server && scale.adapts() && scale.failover_time.is_none_or(|time| time >= SLOW_FAILOVER);
     let governor = Governor::new(options.speed, may_be_slow)?;

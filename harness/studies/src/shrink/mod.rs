@@ -188,7 +188,7 @@ pub fn shrink(options: &ShrinkOptions, registry: &Registry) -> Result<Exit> {
     let known = findings.map(|it| Bug::of_finding(it, &stored.results).widened(options.scope()));
     let bench = Bench::new(Box::new(player), Progress::start(), name, known.collect());
     bench.progress.say(&format!("seed {}", stored.test.seed));
-    if wait >= LONG_WAIT && stored.test.spec().has_file() {
+    if wait >= LONG_WAIT {
         let note = format!(
             "note: each failing run waits about {} for a recovery; to shorten that, shrink a new run \
              of the test with a lower --recovery-time",

@@ -305,7 +305,8 @@ impl SystemSpec {
         !self.command.is_empty() && self.as_maelstrom().is_none()
     }
 
-    /// Whether a file describes the system, its own or one of the catalog, so that users can change its keys.
+    /// Whether a file describes the system, its own or one of the catalog. Runs then store it, and advice can name its
+    /// keys. What a run does, and its verdict, must not depend on this.
     #[must_use]
     pub fn has_file(&self) -> bool {
         !self.is_of_code

@@ -19,6 +19,7 @@ use crate::assess::names::{DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, SCOPES_REACHED
 use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::cluster::container::layer;
 use crate::config::plan::Plan;
+use crate::config::profile::Profile;
 use crate::recording::{Containers, Reach};
 use splitbrain_check::Operation;
 use splitbrain_check::Operations;
@@ -48,7 +49,8 @@ struct Observed<'a> {
     plan: &'a Plan,
     reach: &'a Reach,
     containers: &'a Containers,
-    /// They are recorded for every system file. The bundled systems are known to use their disks.
+    /// Whether the system is known to use its disk, so that its `files` need not show that.
+    uses_its_disk: bool,
     files: &'a [FileEvent],
     history: &'a Operations,
 }
@@ -87,6 +89,7 @@ impl<'a> Observed<'a> {
             plan: &run.plan,
             reach,
             containers: &run.facts.setting.containers,
+            uses_its_disk: Profile::of(&run.system).uses_its_disk,
             files: &run.facts.teardown.file_events,
             history: run.operations(),
         }
@@ -139,7 +142,7 @@ impl<'a> Observed<'a> {
             let mut exits = self.reach.exits_ns.iter();
             exits.any(|(it, at_ns)| it == node && *at_ns <= fault.felt_ns().start)
         };
-        let has_files = |node: &Node| !self.plan.spec().has_file() || self.files_of(*node).next().is_some();
+        let has_files = |node: &Node| self.uses_its_disk || self.files_of(*node).next().is_some();
         let stops = |kind| matches!(kind, FaultKind::Kill | FaultKind::Pause);
         let who = names(&targets);
         if targets.iter().all(has_exited) {
@@ -188,9 +191,10 @@ impl<'a> Observed<'a> {
 
     /// Why disk faults miss the data of this node, which then survives them whatever the server does.
     fn missed_data(&self, node: Node) -> Option<String> {
-        let has_containers = Some(self.plan.spec())
-            .filter(|it| it.has_file())?
-            .has_containers();
+        if self.uses_its_disk {
+            return None;
+        }
+        let has_containers = self.plan.spec().has_containers();
         let (paths, has_synced) = (self.data_off_disk(node), self.has_synced(node));
         let has_files = self.files_of(node).next().is_some();
         if has_containers && self.containers.has_no_volume {
@@ -355,7 +359,7 @@ impl<'a> Observed<'a> {
             (self.has_synced(node) && !paths.is_empty())
                 .then(|| format!("{node} also wrote {paths}, where disk faults have no effect"))
         };
-        let applies = self.plan.spec().has_file() && !self.plan.spec().has_containers();
+        let applies = !self.uses_its_disk && !self.plan.spec().has_containers();
         let loses_power = |kind| applies && matches!(kind, FaultKind::Power | FaultKind::TornWrite);
         let nodes = all_targets(faults.iter().filter(|it| is_of(it, loses_power)));
         let advice = || "make the server keep its files in its data directory".to_owned();

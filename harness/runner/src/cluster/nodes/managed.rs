@@ -89,11 +89,9 @@ fn build(plan: &Plan, system: &TestedSystem, run: &RunDirectory) -> Result<Clust
         corruptible: corruptible_nodes(plan)?,
     };
     let mut cluster = builder.create_network()?;
-    if let Some(spec) = Some(system.spec()).filter(|it| it.has_file()) {
-        builder.prepare_suite(&mut cluster, spec)?;
-        builder.prepare_supervisors(&mut cluster, spec)?;
-        builder.prepare_upgrade(&mut cluster, spec)?;
-    }
+    builder.prepare_suite(&mut cluster, system.spec())?;
+    builder.prepare_supervisors(&mut cluster, system.spec())?;
+    builder.prepare_upgrade(&mut cluster, system.spec())?;
     builder.prepare_processes(&mut cluster)?;
     Ok(cluster)
 }
@@ -244,16 +242,16 @@ impl Builder<'_> {
 
     /// Stores the plans of the new version.
     fn prepare_upgrade(&self, cluster: &mut Cluster, old: &SystemSpec) -> Result<()> {
-        let Some((new, spec)) = self.upgrade.as_ref().map(|new| (new, new.spec())) else {
+        // Without rendered plans, the command of a node is all that changes.
+        let upgrade = self.upgrade.as_ref().filter(|_| !cluster.versions.is_empty());
+        let Some((new, spec)) = upgrade.map(|new| (new, new.spec())) else {
             return Ok(());
         };
         let ClusterPlan { mut nodes, hosts, .. } = self.plan(spec, new)?;
         if self.plan.faults.kinds.contains(&FaultKind::Upgrade) && !nodes.is_empty() {
             check_differs(&self.plan(old, self.plan)?.nodes, &nodes)?;
         }
-        if !cluster.versions.is_empty() {
-            cluster.versions.push((spec.clone(), hosts));
-        }
+        cluster.versions.push((spec.clone(), hosts));
         container::prepare(&mut nodes, self.count.into(), true)?;
         for (id, node) in (1..).map(NodeId).zip(&nodes) {
             check_programs(node)?;
