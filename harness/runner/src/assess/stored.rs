@@ -9,6 +9,7 @@ use super::history::count_events;
 use super::names::RUN_FINISHED;
 use super::rules::completeness;
 use super::{Assessed, assess, decision};
+use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::config::schedule_file;
 use crate::failure::{Failure, Result};
@@ -102,7 +103,7 @@ pub fn completed(run: &RunDirectory, registry: &Registry) -> Result<RunResults> 
 /// # Errors
 /// [`Failure::Input`] if its configuration or its record cannot be read.
 pub fn truncation(run: &RunDirectory, results: &RunResults, registry: &Registry) -> Result<Option<Gap>> {
-    let (ops, plan) = (&results.ops, crate::read_plan(run, registry)?);
+    let (ops, plan) = (&results.ops, Plan::read(&run.test_json(), registry)?);
     // Without a record, only a lower bound is known, because an indeterminate operation may have no completion.
     let recorded = Facts::read(run)?
         .tally

@@ -177,7 +177,7 @@ fn shell_word(word: &str) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use crate::config::configure;
-    use crate::config::options::{Options, parse_command};
+    use crate::config::options::{Options, sources::parse_command};
     use crate::config::plan::Plan;
     use crate::config::registry::Registry;
 

@@ -30,7 +30,7 @@ pub(super) mod arguments {
     }
 
     pub(in crate::config) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<Options, D::Error> {
-        Options::from_stored(&Vec::deserialize(input)?).map_err(de::Error::custom)
+        Options::from_stored(&Vec::<String>::deserialize(input)?).map_err(de::Error::custom)
     }
 }
 

@@ -352,9 +352,16 @@ impl Stage {
         let outcome = conducted.unwrap_or_else(|error| Err(error.to_string()));
         let conducted = outcome.and_then(|conducted| {
             // A repetition must not have further faults, which could repair what these broke.
-            let facts = self.journal.facts().clone();
-            let last = facts.faults.keys().next_back().filter(|_| facts.is_shortened);
-            let ended = last.map(|&fault| Adaptation::EndedAfter {
+            let last = {
+                let facts = self.journal.facts();
+                facts
+                    .faults
+                    .keys()
+                    .next_back()
+                    .copied()
+                    .filter(|_| facts.is_shortened)
+            };
+            let ended = last.map(|fault| Adaptation::EndedAfter {
                 fault,
                 tail: Span(AFTERWARDS),
             });

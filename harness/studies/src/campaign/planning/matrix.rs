@@ -1,6 +1,5 @@
 //! Expands a matrix into units.
 
-use clap::{Args as _, Command, FromArgMatches as _};
 use splitbrain_systems::{MutantInfo, Venue};
 
 use crate::campaign::planning::file::Matrix;
@@ -169,11 +168,8 @@ fn faults_of(info: &MutantInfo) -> Vec<String> {
 
 /// The `run` options that a mutant's recipe adds. Environment variables are ignored.
 fn recipe(info: &MutantInfo) -> Result<Options> {
-    let command = Options::augment_args(Command::new("recipe").no_binary_name(true));
-    let command = command.mut_args(|argument| argument.env(None::<&'static str>));
-    let invalid = |error: clap::Error| Failure::Usage(format!("the recipe of {}: {error}", info.name));
-    let matches = command.try_get_matches_from(info.args).map_err(invalid)?;
-    Options::from_arg_matches(&matches).map_err(invalid)
+    Options::from_stored(info.args)
+        .map_err(|error| Failure::Usage(format!("the recipe of {}: {error}", info.name)))
 }
 
 /// The unit that runs a test with another seed.
