@@ -205,3 +205,59 @@ impl From<&History> for Operations {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed_cas() -> Op {
+        Op {
+            process: ProcessId(1),
+            key: Key(2),
+            action: Action::Cas {
+                from: Value(3),
+                to: Value(4),
+            },
+            outcome: Outcome::Fail,
+            invoked_ns: 5,
+            completed_ns: Some(6),
+            observed: Some(Some(Value(7))),
+            version: Some(Version(8)),
+            read_mode: Some(ReadModeId(9)),
+            node: Some(NodeName(10)),
+            served_by: Some(NodeName(11)),
+            term: Some(12),
+            error: Some(22),
+        }
+    }
+
+    #[test]
+    fn registers_keep_all_their_fields() {
+        let history = History {
+            ops: vec![failed_cas()],
+            origin: vec![OpIndex(40)],
+            nodes: vec!["n1".to_owned()],
+            read_modes: vec!["log".to_owned()],
+            is_untimed: false,
+        };
+        let mut operations = Operations::from(&history);
+        assert_eq!((operations.position(40), operations.position(0)), (Some(0), None));
+        assert_eq!(operations.to_registers(), Some(history));
+        operations.ops[0].register = None;
+        assert_eq!(operations.to_registers(), None);
+    }
+
+    #[test]
+    fn an_interval_ends_as_that_of_a_register() {
+        for outcome in [Outcome::Ok, Outcome::Fail, Outcome::Info] {
+            for completed_ns in [None, Some(6)] {
+                let op = Op {
+                    outcome,
+                    completed_ns,
+                    ..failed_cas()
+                };
+                assert_eq!(Operation::from(&op).end_ns(), op.end_ns());
+            }
+        }
+    }
+}
