@@ -306,7 +306,7 @@ impl SystemSpec {
     }
 
     /// Whether a file describes the system, its own or one of the catalog. Runs then store it, and advice can name its
-    /// keys. What a run does, and its verdict, must not depend on this.
+    /// keys. For anything else, ask the [`TestedSystem`](crate::TestedSystem) for a property.
     #[must_use]
     pub fn has_file(&self) -> bool {
         !self.is_of_code

@@ -240,9 +240,9 @@ fn of_short_schedule(plan: &Plan) -> Option<Limit> {
         "{} of the schedule did not fit into the load",
         plural(omitted as u64, "fault")
     );
-    let advice = match plan.options.time_limit {
-        Some(_) => "raise or omit --time-limit",
-        None => "give --failover-time, so that the schedule is planned for it",
+    let advice = match plan.faults.is_paced {
+        true => "raise or omit --time-limit",
+        false => "give --failover-time, so that the schedule is planned for it",
     };
     (omitted > 0).then(|| Limit::of_configuration("short-schedule", detail, Some(advice.to_owned())))
 }

@@ -43,7 +43,7 @@ const PART_OPS: u64 = 100_000;
 const PART_OPS_MIN: u64 = 5_000;
 
 /// What checking a history as a whole and drawing its report takes, with a margin.
-const BYTES_PER_OP: u64 = 600;
+const BYTES_PER_OP: u64 = 750;
 
 /// The reason of a claim that only a check of the whole history can decide.
 const KEYS_UNCHECKED: &str = "it held on each key, but the history is too long to check its keys together; run `splitbrain check` on the run directory, on a machine with more memory";

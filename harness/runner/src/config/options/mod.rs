@@ -492,9 +492,7 @@ pub struct ShownLogs {
 }
 
 /// In a file the mix is written as on the command line: `mix = "read=50,write=35,cas=15"`.
-pub(crate) fn weights<'de, D: serde::Deserializer<'de>>(
-    input: D,
-) -> std::result::Result<Option<Weights>, D::Error> {
+pub(crate) fn weights<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<Weights>, D::Error> {
     let text = String::deserialize(input)?;
     text.parse().map(Some).map_err(serde::de::Error::custom)
 }
