@@ -1,3 +1,5 @@
 //! Tests of the example.
 
+#[path = "../../../../harness/tests/integration/support/reassess.rs"]
+mod reassess;
 mod tickets;

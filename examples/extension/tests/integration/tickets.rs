@@ -7,6 +7,8 @@ use std::process::Command;
 use splitbrain::results::RunVerdict;
 use splitbrain::{Finished, Run};
 
+use crate::reassess::assert_reproducible;
+
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tickets");
 
 const TWO_RESTARTS: &str = r#"
@@ -52,6 +54,7 @@ fn a_server_that_persists_its_counter_passes() {
     );
     assert!(results.command.starts_with("tickets run "), "{}", results.command);
     command(&directory, 0, "check .");
+    assert_reproducible(PROGRAM, store.path());
 }
 
 #[test]
@@ -85,6 +88,7 @@ fn a_server_that_forgets_its_counter_is_caught_and_the_run_is_minimized() {
     let mut runs = fs::read_dir(store.path().join("tickets-tickets-shrunk")).unwrap();
     let shrunk = fs::read_to_string(runs.next().unwrap().unwrap().path().join("schedule.toml")).unwrap();
     assert_eq!(shrunk.matches("kind = \"restart\"").count(), 1, "{shrunk}");
+    assert_reproducible(PROGRAM, store.path());
 }
 
 #[test]
@@ -96,6 +100,7 @@ fn hunt_finds_the_bug() {
         "hunt tickets --option persist=false --nemesis restart --no-shrink --seed 1",
     );
     assert!(found.contains("no linearization explains"), "{found}");
+    assert_reproducible(PROGRAM, store.path());
 }
 
 #[test]

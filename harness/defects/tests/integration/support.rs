@@ -67,9 +67,7 @@ pub(crate) struct Workspace(TempDir);
 
 impl Drop for Workspace {
     fn drop(&mut self) {
-        if !std::thread::panicking() {
-            crate::reassess::assert_reproducible(env!("CARGO_BIN_EXE_tester"), self.0.path());
-        }
+        crate::reassess::assert_reproducible(env!("CARGO_BIN_EXE_tester"), self.0.path());
     }
 }
 

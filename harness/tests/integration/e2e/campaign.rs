@@ -14,9 +14,8 @@ use splitbrain_reports::results::RunVerdict;
 use splitbrain_studies::campaign::plan::Plan;
 use splitbrain_studies::campaign::record::Record;
 use splitbrain_workloads::mix_seed;
-use tempfile::TempDir;
 
-use crate::support::{self, said};
+use crate::support::{self, Store, said};
 
 /// The built program, to which no job scheduler says anything.
 fn command(args: &[&str]) -> Command {
@@ -37,7 +36,7 @@ fn output(args: &[&str]) -> Output {
 }
 
 /// A folder with the plan of a campaign file.
-fn planned(root: &TempDir, name: &str, text: &str) -> PathBuf {
+fn planned(root: &Store, name: &str, text: &str) -> PathBuf {
     let (file, dir) = (root.path().join(format!("{name}.toml")), root.path().join(name));
     fs::write(&file, text).unwrap();
     let output = plan(&file, &dir);
@@ -111,7 +110,7 @@ time-limit = "1s"
 
 #[test]
 fn a_campaign_passes_and_is_reported_in_every_format() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let dir = planned(&root, "smoke", SMOKE);
     let output = run(&dir);
     assert_eq!(output.status.code(), Some(0), "{}", said(&output));
@@ -201,7 +200,7 @@ const SHORT: &str = "name = \"short\"\n[[matrix]]\nsystems = [\"raft\"]\n\
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 3"));
     let mut kept = BTreeMap::new();
     for attempt in 0..6 {
@@ -241,7 +240,7 @@ fn killed_at_random_moments_it_goes_on_and_runs_nothing_twice() {
 
 #[test]
 fn asked_to_end_it_keeps_what_is_finished_and_exits_143() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let text = SHORT.replace("repeats = 6", "repeats = 1");
     let long = "[[matrix]]\nsystems = [\"raft\"]\nread-modes = [\"log\"]\nnodes = [1]\nseeds = [7]\ntime-limit = \"5m\"\nrun.rate = 300\n";
     let dir = planned(&root, "long", &(text + long));
@@ -272,7 +271,7 @@ fn asked_to_end_it_keeps_what_is_finished_and_exits_143() {
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let dir = planned(&root, "short", &SHORT.replace("repeats = 6", "repeats = 1"));
     let unit = Plan::read(&dir.join("plan.jsonl")).unwrap().units[0].id.clone();
     let record = dir.join("units").join(format!("{unit}.jsonl"));
@@ -286,7 +285,9 @@ fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
     assert_eq!((again.verdict, again.run), (kept.verdict, kept.run));
     assert_eq!(ended_runs(&dir, &unit), 1);
     // As a machine leaves it that went down while the unit ran.
-    let mut failed: Value = serde_json::from_str(&fs::read_to_string(&results).unwrap()).unwrap();
+    let results = results.canonicalize().unwrap();
+    let original = fs::read_to_string(&results).unwrap();
+    let mut failed: Value = serde_json::from_str(&original).unwrap();
     failed["verdict"] = "harness-error".into();
     failed["reason"] = "n1 died".into();
     fs::write(&results, failed.to_string()).unwrap();
@@ -307,12 +308,14 @@ fn a_unit_whose_file_was_removed_is_run_again_only_if_the_host_failed_it() {
     assert_eq!(output.status.code(), Some(0), "{}", said(&output));
     let mended = Record::parse(&fs::read_to_string(&record).unwrap()).unwrap();
     assert_eq!((mended.verdict, mended.replaces.len()), (kept.verdict, 1));
+    // The store compares these results with their recording.
+    fs::write(results, original).unwrap();
 }
 
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn on_a_full_disk_it_says_so_and_loses_nothing() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let mount = root.path().join("disk");
     fs::create_dir(&mount).unwrap();
     let file = root.path().join("short.toml");
@@ -347,7 +350,7 @@ fn on_a_full_disk_it_says_so_and_loses_nothing() {
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn a_merge_onto_a_full_disk_says_so_and_keeps_the_nights_that_were_there() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let mount = root.path().join("disk");
     fs::create_dir(&mount).unwrap();
     // Nights of many units, none of which was run: it is the plans that take room.
@@ -398,7 +401,7 @@ fn a_merge_onto_a_full_disk_says_so_and_keeps_the_nights_that_were_there() {
 
 #[test]
 fn bad_input_is_refused_with_its_exit_code_and_loses_nothing() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let path = |name: &str| root.path().join(name).to_str().unwrap().to_owned();
     let refused = |args: &[&str], code: i32, parts: &[&str]| {
         let output = output(args);
@@ -487,7 +490,7 @@ fn bad_input_is_refused_with_its_exit_code_and_loses_nothing() {
 
 #[test]
 fn a_part_is_what_the_scheduler_says() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let dir = planned(&root, "a", SHORT);
     // No time for any unit, so that it only tells which there are.
     let run = |variables: &[(&str, &str)]| {
@@ -508,7 +511,7 @@ fn a_part_is_what_the_scheduler_says() {
 
 #[test]
 fn a_search_finds_a_planted_bug_and_the_next_night_goes_on_from_what_it_learned() {
-    let root = tempfile::tempdir().unwrap();
+    let root = Store::new();
     let text = "name = \"searches\"\n[[hunt]]\nsystems = [\"raft/offset-after-message\"]\nworkloads = [\"log\"]\nnemesis = [\"pause\"]";
     let dir = planned(&root, "night", text);
     let output = run(&dir);

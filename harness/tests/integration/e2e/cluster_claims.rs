@@ -2,7 +2,7 @@
 
 use splitbrain_reports::results::{ClaimVerdict, RunResults};
 
-use crate::support::{Workspace, assert_contains, schedule};
+use crate::support::{Store, Workspace, assert_contains, schedule};
 
 fn violated(results: &RunResults) -> Vec<&str> {
     let claims = results
@@ -39,7 +39,7 @@ mod exclusive {
     #[ignore = "needs an idle machine; run make test-exhaustive"]
     fn a_node_that_never_catches_up_is_a_violation() {
         // The verdict is `unknown` if syncs are slow or nodes wait for a CPU, so this uses a tmpfs and runs alone.
-        let workspace = Workspace(tempfile::tempdir_in("/dev/shm").unwrap());
+        let workspace = Workspace(Store(tempfile::tempdir_in("/dev/shm").unwrap()));
         workspace.write(
             "faults.toml",
             &schedule(&["terminate named 1s 4s n5", "kill primaries 2s 4s"]),

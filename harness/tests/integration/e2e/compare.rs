@@ -11,12 +11,11 @@ use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::Comparison;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 use splitbrain_runner::config::plan::Plan;
-use tempfile::TempDir;
 
-use crate::support::{self, said};
+use crate::support::{self, Store, said};
 use splitbrain_runner::config::registry::Registry;
 
-fn start(store: &TempDir, args: &[&str]) -> Child {
+fn start(store: &Store, args: &[&str]) -> Child {
     let compare = [
         "compare",
         "--nodes",
@@ -36,7 +35,7 @@ fn comparison(folder: &Path) -> Comparison {
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn a_system_is_compared_with_itself_run_by_run() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = ["--systems", "raft,raft", "--time-limit", "5s", "--seed", "7"];
     let output = start(&store, &args).wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", said(&output));
@@ -94,7 +93,7 @@ fn a_system_is_compared_with_itself_run_by_run() {
 /// Of other workloads than registers the claims are compared, latency and availability; and a bug is found by what clients lost.
 #[test]
 fn systems_are_compared_on_what_both_serve() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = [
         "raft/answer-before-commit",
         "zab",
@@ -175,13 +174,16 @@ fn made_smaller(store: &Path, reports: &[PathBuf]) {
         )
     };
     assert_eq!(drawn_again(), (true, false));
-    fs::remove_file(run.join("nemesis.jsonl")).unwrap();
+    let (log, moved) = (run.join("nemesis.jsonl"), store.join("moved.jsonl"));
+    fs::rename(&log, &moved).unwrap();
     assert_eq!(drawn_again(), (false, true));
+    // The store needs the whole recording to assess the run again.
+    fs::rename(moved, log).unwrap();
 }
 
 #[test]
 fn an_interrupted_comparison_keeps_what_it_has() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = [
         "--systems",
         "raft",

@@ -6,7 +6,7 @@ use std::path::Path;
 use splitbrain::results::RunResults;
 use splitbrain_studies::hunt::Record;
 
-use crate::support::{self, said};
+use crate::support::{self, Store, said};
 
 fn hunt(store: &Path, args: &[&str]) -> (Option<i32>, String, Option<Record>) {
     let store = store.to_str().unwrap();
@@ -18,7 +18,7 @@ fn hunt(store: &Path, args: &[&str]) -> (Option<i32>, String, Option<Record>) {
 /// This mutant fails in every run.
 #[test]
 fn a_planted_bug_is_found_and_its_run_left_like_any_other() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = [
         "raft/offset-after-message",
         "--workload=log",
@@ -72,7 +72,7 @@ fn a_hunt_that_keeps_going_lists_its_findings() {
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = [
         "zab",
         "--budget",
@@ -102,7 +102,7 @@ fn a_clean_system_keeps_its_promises_and_the_next_search_goes_on_from_this_one()
 #[test]
 #[ignore = "slow; run make test-exhaustive"]
 fn a_search_without_guidance_keeps_no_memory_and_one_without_time_says_so() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let (code, text, record) = hunt(
         store.path(),
         &[
@@ -123,7 +123,7 @@ fn a_search_without_guidance_keeps_no_memory_and_one_without_time_says_so() {
 
 /// Searches a system whose nodes are this program.
 fn hunt_program(program: &str) -> (Option<i32>, String, Option<Record>) {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let file = store.path().join("broken.toml");
     let mode = "[[read-mode]]\nname = 'any'\nclaim = 'linearizable'\n";
     fs::write(&file, format!("name = 'broken'\ncommand = ['{program}']\n{mode}")).unwrap();
@@ -147,7 +147,7 @@ fn a_missing_program_is_told_once() {
 
 #[test]
 fn what_makes_no_sense_is_refused() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let corpus = store.path().join("corpus.json");
     fs::write(&corpus, "seen: everything").unwrap();
     let corpus = corpus.to_str().unwrap();
@@ -172,7 +172,7 @@ fn what_makes_no_sense_is_refused() {
 
 #[test]
 fn a_hunt_whose_strategy_was_impossible_is_not_stored_as_a_pass() {
-    let store = tempfile::tempdir().unwrap();
+    let store = Store::new();
     let args = "zab --strategy=late-message --nemesis=pause --no-simulator --jobs=1 --budget=1s";
     let (code, text, _) = hunt(store.path(), &Vec::from_iter(args.split(' ')));
     assert_eq!(code, Some(2), "{text}");

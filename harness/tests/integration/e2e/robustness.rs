@@ -3,9 +3,8 @@
 use std::fs;
 use std::process::Output;
 
-use crate::support::{self, said};
+use crate::support::{self, Store, said};
 use serde_json::Value;
-use tempfile::TempDir;
 
 /// An id service that always returns the same id, which contains markup and a terminal escape. It first writes 3 MiB to its
 /// log and to its data directory.
@@ -41,11 +40,11 @@ workloads = ["unique-ids", "broadcast"]
 name = "mine"
 "#;
 
-struct Workspace(TempDir);
+struct Workspace(Store);
 
 impl Workspace {
     fn new() -> Self {
-        let workspace = Self(tempfile::tempdir().unwrap());
+        let workspace = Self(Store::new());
         workspace.write("node.py", NODE);
         workspace.write("mine.toml", SYSTEM);
         workspace

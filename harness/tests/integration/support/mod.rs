@@ -124,21 +124,37 @@ pub fn concurrently<T: Sync>(threads: usize, items: &[T], test: impl Fn(&T) + Sy
     });
 }
 
-/// A temporary working directory for commands. Runs are stored in its `store`. At its end, they must be
-/// reproducible from their recordings.
-pub struct Workspace(pub TempDir);
+/// A temporary directory for runs. When it is dropped, each of them must be reproducible from its recording.
+pub struct Store(pub TempDir);
 
-impl Drop for Workspace {
-    fn drop(&mut self) {
-        if !thread::panicking() {
-            reassess::assert_reproducible(env!("CARGO_BIN_EXE_splitbrain"), self.0.path());
-        }
+impl Store {
+    pub fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    pub fn path(&self) -> &Path {
+        self.0.path()
     }
 }
 
+impl AsRef<Path> for Store {
+    fn as_ref(&self) -> &Path {
+        self.path()
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        reassess::assert_reproducible(env!("CARGO_BIN_EXE_splitbrain"), self.path());
+    }
+}
+
+/// A temporary working directory for commands. Runs are stored in its `store`.
+pub struct Workspace(pub Store);
+
 impl Workspace {
     pub fn new() -> Self {
-        Self(tempfile::tempdir().unwrap())
+        Self(Store::new())
     }
 
     /// A workspace with a [`schedule`] in `faults.toml`.
