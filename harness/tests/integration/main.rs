@@ -13,6 +13,7 @@ mod ignored_evidence;
 mod isolation;
 mod known_bugs;
 mod pages_and_exports;
+mod recordings;
 mod serve;
 mod servers;
 mod simulate;

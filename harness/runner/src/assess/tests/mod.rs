@@ -1,7 +1,11 @@
 //! The rules, on the recordings of real runs. `failover` is a run of Raft that passed with its leader isolated, and `slow-host`
 //! one of a server that got too little CPU time.
 
+mod claims;
 mod evidence;
+mod failures;
+mod faults;
+mod leaders;
 
 use std::fs;
 use std::io::Read as _;
@@ -344,4 +348,56 @@ fn a_repetition_without_a_cluster_keeps_the_finding_of_the_faster_run() {
     let assessment = run.results().assessment;
     assert_eq!(Vec::from_iter(assessment.runs()), [Path::new("faster")]);
     assert_eq!(assessment.errors, ["no network"]);
+}
+
+impl Run {
+    /// The same run with a change to its `test.json`.
+    fn edit_plan(self, change: impl FnOnce(&mut serde_json::Value)) -> Self {
+        let path = self.directory().test_json();
+        let mut plan = fs::read_to_string(&path).unwrap().parse().unwrap();
+        change(&mut plan);
+        fs::write(path, plan.to_string()).unwrap();
+        self
+    }
+
+    fn edit_fault(self, id: u32, change: impl Fn(&mut splitbrain_reports::results::FaultRecord)) -> Self {
+        self.edit(|events| {
+            for event in events {
+                if let Event::Injected(fault) | Event::Healed { fault, .. } = event
+                    && fault.id == id
+                {
+                    change(fault);
+                }
+            }
+        })
+    }
+
+    /// The same run as if this fault had not been scheduled.
+    fn without_fault(self, id: u32) -> Self {
+        let is_of_fault = |event: &Event| matches!(event, Event::Injected(fault) | Event::Healed { fault, .. } if fault.id == id);
+        let run = self.edit(|events| events.retain(|it| !is_of_fault(it)));
+        run.edit_plan(|plan| {
+            let faults = plan["schedule"]["events"].as_array_mut().unwrap();
+            faults.retain(|it| it["id"] != id);
+            plan["nemesis"] = faults.iter().map(|it| it["kind"].clone()).collect();
+        })
+    }
+
+    /// Asserts the verdict, and that the summary which `run` prints has these texts.
+    #[track_caller]
+    fn expect(&self, verdict: RunVerdict, texts: &[&str]) -> RunResults {
+        let (results, cause) = (self.results(), splitbrain_reports::event_log::Cause::default());
+        let summary = crate::output::summarize(&results, &cause, Path::new("run"), true, 1_000);
+        assert_eq!(results.verdict, verdict, "{summary}");
+        for text in texts {
+            assert!(summary.contains(text), "`{text}` is not in:\n{summary}");
+        }
+        results
+    }
+}
+
+/// The names of the unmet conditions, including those that a pass does not require.
+fn unmet(results: &RunResults) -> Vec<&str> {
+    let unmet = results.evidence.iter().filter(|it| !it.met);
+    unmet.map(|it| it.name.as_str()).collect()
 }
