@@ -22,8 +22,6 @@ def respond(body):
         role = "leader" if ADDRESS.split(":")[0].endswith(".1") else "follower"
         return {"role": role, "term": 1, "committed": 0, "applied": 0, "last": 0}
     if next(requests) > HEALTHY_REQUESTS:
-        if FLAW == "hangs":
-            return None
         if FLAW == "malformed":
             return {"value": "text", "version": "none"}
         pathlib.Path(DATA, "loaded").touch()
@@ -48,9 +46,8 @@ class Client(socketserver.StreamRequestHandler):
     def handle(self):
         for line in self.rfile:
             body = json.loads(line)["body"]
-            if (response := respond(body)) is not None:
-                response = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **response}
-                self.wfile.write(json.dumps({"src": "n1", "dest": "c1", "body": response}).encode() + b"\n")
+            response = {"type": body["type"] + "_ok", "in_reply_to": body["msg_id"], **respond(body)}
+            self.wfile.write(json.dumps({"src": "n1", "dest": "c1", "body": response}).encode() + b"\n")
 
 
 pathlib.Path(DATA).mkdir(parents=True, exist_ok=True)

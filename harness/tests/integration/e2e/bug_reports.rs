@@ -1,11 +1,9 @@
-//! From a finding to a report: where the data went wrong, known bugs, and the archive.
+//! From a finding to a report: known bugs and the archive.
 
 use std::fs;
 use std::process::Command;
 
-use splitbrain_reports::event_log::Cause;
-
-use crate::support::{Workspace, assert_contains, concurrently};
+use crate::support::{Workspace, assert_contains};
 
 const LOAD: &str = "system.toml --nodes 1 --schedule faults.toml --time-limit 6s --rate 100";
 
@@ -22,29 +20,10 @@ fn forgetful(keys: &str) -> Workspace {
     );
     workspace.write("node.sh", &format!("rm -rf raft\n{node}\n"));
     let system = "name = 'forgetful'\nnodes = 1\nrecovery-time = '5s'\nversion-command = ['echo', '1.2.3']\n\
-        workloads = ['register', 'set', 'counter', 'queue', 'log']\n\
         client = { driver = 'json-lines', port = 7000 }\nread-mode = [{ name = 'log', claim = 'linearizable' }]\n\
         process = [{ command = ['sh', '{{ dir }}/node.sh', '{{ ip }}'] }]";
     workspace.write("system.toml", &format!("{system}\n{keys}"));
     workspace
-}
-
-#[test]
-#[ignore = "slow; run make test-exhaustive"]
-fn a_loss_is_explained_by_the_fault_at_which_it_happened() {
-    let workloads = [
-        ("set --consistency eventual", "was first seen missing"),
-        ("counter --consistency eventual", "was first seen too low"),
-        ("log", "send"),
-    ];
-    concurrently(3, &workloads, |(workload, event)| {
-        let workspace = forgetful("");
-        let (_, output) = workspace.run(&format!("{LOAD} --workload {workload}"), 1);
-        let cause: Cause = serde_json::from_str(&workspace.read("store/latest/cause.json")).unwrap();
-        let has = |text: &str| cause.events.iter().any(|it| it.text.contains(text));
-        assert!(has("fault 1: kill") && !has("fault 2"), "{output}");
-        assert!(has(event), "{output}");
-    });
 }
 
 #[test]

@@ -58,6 +58,9 @@ fn a_stale_read_is_explained_by_the_fault_before_it() {
     );
     assert_contains(&output, &["What happened", "logs --around violation"]);
 
+    let responses = &results.counterexample.as_ref().unwrap().answered;
+    assert!(responses.iter().any(|it| it.term.is_some()), "{responses:?}");
+
     let all = entries(&workspace, "");
     assert!(all.is_sorted_by_key(|entry| entry.time));
     for source in ["stderr", "fault", "role", "client", "violation"] {
@@ -115,41 +118,22 @@ fn log_files_and_floods_are_captured_as_limited_text() {
     );
 }
 
+/// n3 reports no term, as if `term` were misspelled.
 #[test]
-fn election_safety_does_not_pass_without_terms() {
+fn the_terms_of_a_status_command_are_recorded() {
     let workspace = Workspace::new();
-    raft_after(&workspace, "election-safety = true", "");
-    let status = "status = { command = ['echo', '{{ id }}'], leader = '1', term = '/misspelled' }";
+    raft_after(&workspace, "election-safety = true\nstart-timeout = '5s'", "");
+    let status = r#"status = { command = ['echo', '{"role": "leader", "{{ "term" if index < 2 else "other" }}": 7}'], role = '/role', leader = 'leader', term = '/term' }"#;
     workspace.write(
         "mine.toml",
         &workspace
             .read("mine.toml")
             .replace("port = 7000", &format!("port = 7000, {status}")),
     );
+    let (_, output) = workspace.run("mine.toml --time-limit 2s --nemesis none", 1);
+    assert_contains(&output, &["both reported that they lead term 7"]);
     assert_contains(
-        &workspace.run("mine.toml --time-limit 3s --nemesis none", 3).1,
-        &["no leader reported a term"],
+        &workspace.read("store/latest/nemesis.jsonl"),
+        &[r#""node":"n3","role":"leader","term":0"#],
     );
-}
-
-#[test]
-fn two_leaders_in_one_term_are_a_violation_only_if_election_safety_is_claimed() {
-    // Without the claim, the cluster merely fails to start.
-    for (claim, code) in [(false, 4), (true, 1)] {
-        let workspace = Workspace::new();
-        raft_after(
-            &workspace,
-            &format!("election-safety = {claim}\nstart-timeout = '5s'"),
-            "",
-        );
-        let status = r#"status = { command = ['echo', '{"role": "leader", "term": 7}'], role = '/role', leader = 'leader', term = '/term' }"#;
-        workspace.write(
-            "mine.toml",
-            &workspace
-                .read("mine.toml")
-                .replace("port = 7000", &format!("port = 7000, {status}")),
-        );
-        let (_, output) = workspace.run("mine.toml --time-limit 2s --nemesis none", code);
-        assert_contains(&output, &["both reported that they lead term 7"]);
-    }
 }

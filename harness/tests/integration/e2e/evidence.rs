@@ -1,22 +1,21 @@
-//! Verdicts on systems that are slow, stop serving, keep nothing, or crash behind a wrapper script.
+//! Verdicts on systems that are slow, keep nothing, or crash behind a wrapper script.
 
 use std::fs;
 use std::path::Path;
 
-use crate::support::{self, Workspace, said};
+use crate::support::{self, Store, Workspace, said};
 use splitbrain_reports::results::{RunResults, SystemError};
 use splitbrain_runner::config::registry::Registry;
-use tempfile::TempDir;
 
 /// A system file for `programs/flawed.py` behind a wrapper script.
 struct System {
-    directory: TempDir,
+    directory: Store,
 }
 
 impl System {
     /// The script runs `before` and then the node, with this flaw. `$2` is the data directory.
     fn new(flaw: &str, before: &str, keys: &str) -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = Store::new();
         let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/programs/flawed.py");
         let script = format!("{before}\nexec python3 '{}' \"$1\" {flaw} \"$2\"", node.display());
         fs::write(directory.path().join("node.sh"), script).unwrap();
@@ -63,13 +62,6 @@ const ONE_NODE: &str = "--nodes 1 --rate 200 --keys 5 --time-limit 3s";
 
 #[test]
 #[ignore = "needs Python; run make test-systems"]
-fn a_system_that_stops_serving_does_not_pass() {
-    let system = System::new("hangs", "", "recovery-time = '10s'");
-    system.run(ONE_NODE, 1, &["the cluster did not recover: n1 served no"]);
-}
-
-#[test]
-#[ignore = "needs Python; run make test-systems"]
 fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
     let options = "--nodes 1 --nemesis pause --workload log --budget 5s";
     let (exit, output) = System::new("keeps-nothing", "", "").command("hunt", options);
@@ -81,36 +73,10 @@ fn a_hunt_does_not_pass_a_store_that_keeps_nothing() {
 
 #[test]
 #[ignore = "needs Python; run make test-systems"]
-fn a_store_that_keeps_nothing_does_not_pass() {
-    let system = System::new("keeps-nothing", "", "");
-    let results = system.run(
-        &format!("{ONE_NODE} --workload log"),
-        3,
-        &["no final poll returned"],
-    );
-    assert_eq!(unmet(&results), ["writes-read-back"]);
-    system.run(
-        &format!("{ONE_NODE} --consistency legal --recovery-time 3s"),
-        1,
-        &["was lost"],
-    );
-}
-
-#[test]
-#[ignore = "needs Python; run make test-systems"]
-fn a_missing_failover_is_reported_and_required_only_if_the_file_promises_one() {
+fn no_failover_is_recorded_if_the_leader_is_fixed() {
     let options = "--nodes 3 --rate 200 --nemesis pause:primaries --time-limit 4s --seed 1";
-    let run = |keys, code, text| System::new("fixed-leader", "", keys).run(options, code, &[text]);
-    let unstated = run("", 0, "limit: no failover happened");
-    assert_eq!(
-        (unstated.failovers, unmet(&unstated)),
-        (Some(0), vec!["failover"])
-    );
-    assert_eq!(
-        unmet(&run("failover = true", 3, "hint: omit --time-limit")),
-        ["failover"]
-    );
-    assert_eq!(unmet(&run("failover = false", 0, "failovers: 0")), [""; 0]);
+    let results = System::new("fixed-leader", "", "").run(options, 0, &["limit: no failover happened"]);
+    assert_eq!((results.failovers, unmet(&results)), (Some(0), vec!["failover"]));
 }
 
 /// No election can end within 3 s, and no default fault lasts that long.

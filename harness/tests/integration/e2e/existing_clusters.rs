@@ -139,16 +139,10 @@ fn each_run_has_its_own_keys() {
 
 #[test]
 #[ignore = "needs python3; run make test-systems"]
-fn a_confirmed_fault_counts_only_if_it_affected_the_server() {
+fn a_fault_that_stops_the_server_takes_effect() {
     let server = Server::start("prefixed");
     let workspace = workspace(server.1, &["pause one 1 4"]);
     let run = "system.toml --nodes 1 --allow-external --schedule faults.toml --time-limit 6s --op-timeout 5s --rate 50";
-    let reason = |code| workspace.run(run, code).0.reason;
-    assert_eq!(
-        reason(3),
-        "pause had no effect, because n1 kept serving every request"
-    );
-
     let pid = server.0.id();
     let stopping = (workspace.read("system.toml"))
         .replace(
@@ -157,7 +151,7 @@ fn a_confirmed_fault_counts_only_if_it_affected_the_server() {
         )
         .replace("rm -f fault", &format!("rm -f fault; kill -CONT {pid}"));
     workspace.write("system.toml", &stopping);
-    reason(0);
+    assert!(workspace.run(run, 0).0.faults[0].took_effect());
 }
 
 #[test]

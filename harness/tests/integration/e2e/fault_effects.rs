@@ -12,21 +12,21 @@ test = [{ command = ["sleep", "0.2"] }]
 command = ["bash", "-c", "while :; do for n in {{ receivers | replace('-', ' ') }}; do echo >/dev/udp/10.77.0.$n/9; done; sleep 0.02; done"]
 "#;
 
-/// Only the last node has files.
-const ONE_DATABASE: &str = r#"
-name = "service"
+/// n1 has no files, n2 syncs its file, and n3 does not.
+const WRITERS: &str = r#"
+name = "writers"
 nodes = 3
 test = [{ command = ["sleep", "0.2"] }]
-group = [{ name = "db", count = 1 }]
 process = [
-    { command = ["sleep", "1000"] },
-    { group = "db", command = ["sh", "-c", "while :; do echo >>{{ data }}/rows; sync {{ data }}/rows; sleep 0.02; done"] },
+    { if = "index == 0", command = ["sleep", "1000"] },
+    { if = "index == 1", command = ["sh", "-c", "while :; do echo >>rows; sync rows; sleep 0.02; done"] },
+    { if = "index == 2", command = ["sh", "-c", "while :; do echo >>rows; sleep 0.02; done"] },
 ]
 "#;
 
-fn run(system: &str, faults: &[&str], options: &str, code: i32) -> String {
+fn run(faults: &[&str], options: &str, code: i32) -> String {
     let workspace = Workspace::with_faults(faults);
-    workspace.write("system.toml", system);
+    workspace.write("system.toml", SENDERS);
     let line = format!(
         "system.toml --schedule faults.toml --time-limit {}s{options}",
         2 * faults.len()
@@ -36,8 +36,8 @@ fn run(system: &str, faults: &[&str], options: &str, code: i32) -> String {
 
 /// Asserts that each of these faults has an effect if the nodes communicate, and that none has otherwise.
 fn assert_needs_traffic(faults: &[&str]) {
-    run(SENDERS, faults, " --option receivers=1-2-3", 0);
-    let reason = run(SENDERS, faults, "", 3);
+    run(faults, " --option receivers=1-2-3", 0);
+    let reason = run(faults, "", 3);
     for kind in faults.iter().filter_map(|fault| fault.split(' ').next()) {
         assert_contains(
             &reason,
@@ -74,22 +74,22 @@ fn a_slow_link_needs_packets_of_the_system() {
 
 #[test]
 #[ignore = "needs /dev/fuse; run make test-systems"]
-fn a_disk_fault_needs_the_files_of_any_node_once() {
-    let (stateless, database) = ("power one 300ms 1s n1", "power one 2s 3s n4");
-    assert_contains(
-        &run(ONE_DATABASE, &[stateless, database], "", 0),
-        &["1 more had no effect"],
-    );
+fn a_disk_fault_needs_the_files_of_its_node() {
+    let workspace = Workspace::with_faults(&[
+        "power one 300ms 1s n1",
+        "power one 2s 3s n2",
+        "slow-disk one 3500ms 4200ms n3",
+        "slow-disk one 4500ms 5500ms n2",
+    ]);
+    workspace.write("system.toml", WRITERS);
+    let (results, _) = workspace.run("system.toml --schedule faults.toml --time-limit 6s", 0);
     assert_eq!(
-        run(ONE_DATABASE, &[stateless, "slow-disk one 2s 3s n4"], "", 3),
-        "power had no effect, because n1 wrote nothing to the disk"
+        Vec::from_iter(results.faults.iter().map(|it| it.no_effect.as_deref())),
+        [
+            Some("n1 wrote nothing to the disk"),
+            None,
+            Some("the disks rejected or delayed no request of a node"),
+            None
+        ]
     );
-}
-
-#[test]
-#[ignore = "needs /dev/fuse; run make test-systems"]
-fn a_slow_disk_is_only_a_limit_if_no_node_syncs() {
-    let without_syncs = ONE_DATABASE.replace("sync {{ data }}/rows; ", "");
-    run(&without_syncs, &["slow-disk one 300ms 1s n4"], "", 0);
-    run(ONE_DATABASE, &["slow-disk one 300ms 1s n1"], "", 3);
 }

@@ -134,17 +134,6 @@ fn a_fault_at_the_leader_of_the_nodes_with_clients_waits_for_a_failover() {
 }
 
 #[test]
-fn a_scope_of_a_schedule_without_traffic_prevents_a_pass() {
-    let workspace = Workspace::with_faults(&[
-        "partition halves@app/db 300ms 1s",
-        "partition halves@db/cache 1300ms 1800ms",
-    ]);
-    let gaps = run_idle(&workspace, 2, 3).assessment.gaps;
-    let gap = gaps.iter().find(|it| it.name == "scopes-reached");
-    assert_contains(&gap.unwrap().detail, &["the scope db/cache"]);
-}
-
-#[test]
 fn a_command_for_an_included_group_runs_before_its_dependents_start() {
     let workspace = Workspace::new();
     workspace.write("store.toml", "name = 'store'\nnodes = 1\ntest = [{ command = ['true'] }]\nprocess = [{ command = ['sleep', '1000'] }]");
@@ -171,16 +160,10 @@ fn a_file_of_an_application_outside_its_disk_does_not_void_the_disk_faults_of_it
             { group = "db", command = ["sh", "-c", "while :; do echo >>rows; sync rows; sleep 0.05; done"] },
         ]
     "#;
-    let faults = ["power named 300ms 800ms n1", "power all@db 1300ms 1800ms"];
-    for (count, code) in [(1, 3), (2, 0)] {
-        let workspace = Workspace::with_faults(&faults[..count]);
-        workspace.write("system.toml", file);
-        let (_, output) = workspace.run(
-            "system.toml --nodes 1 --schedule faults.toml --time-limit 3s",
-            code,
-        );
-        assert_contains(&output, &["n1 synced nothing in its data directory"]);
-    }
+    let workspace = Workspace::with_faults(&["power named 300ms 800ms n1", "power all@db 1300ms 1800ms"]);
+    workspace.write("system.toml", file);
+    let (_, output) = workspace.run("system.toml --nodes 1 --schedule faults.toml --time-limit 3s", 0);
+    assert_contains(&output, &["n1 synced nothing in its data directory"]);
 }
 
 #[test]
@@ -203,8 +186,16 @@ fn a_fault_stays_within_its_scope() {
         "pause minority 2700ms 3200ms",
         "kill all@db.agent 3700ms 4400ms",
         "pause one@db.server 4900ms 5600ms n4",
+        "partition halves@db/cache 6100ms 6600ms",
     ]);
-    let results = run_idle(&workspace, 6, 0);
+    // The last scope has no traffic, which is all that prevents a pass.
+    let results = run_idle(&workspace, 7, 3);
+    let [gap] = &results.assessment.gaps[..] else {
+        panic!("{:?}", results.assessment)
+    };
+    assert_eq!(gap.name, "scopes-reached");
+    assert_contains(&gap.detail, &["the scope db/cache"]);
+    assert!(results.faults[..5].iter().all(|it| it.took_effect()));
     let links = |fault: usize| {
         let drops = results.faults[fault]
             .evidence
@@ -379,19 +370,20 @@ mod exclusive {
 
     #[test]
     #[ignore = "needs etcd and Python; run make test-systems"]
-    fn a_fault_at_the_leader_of_a_group_needs_a_failover() {
-        let workspace = Workspace::with_faults(&["pause leader@etcd 1s 1200ms"]);
+    fn a_fault_at_the_leader_of_a_group_waits_for_a_failover() {
+        let workspace = Workspace::with_failover(&["pause leader@etcd 1s 1200ms"]);
         let example = std::fs::read_to_string(repository("examples/application/system.toml")).unwrap();
         let directory = repository("examples/application").display().to_string();
         let slow = example.replace("count = 3", "count = 3\noptions.election-timeout = 2000");
         workspace.write("system.toml", &slow.replace("{{ dir }}", &directory));
         let options = "system.toml --option fenced=true --rate 60 --mix read=1,write=1 --schedule faults.toml --time-limit 4s";
-        assert_contains(
-            &workspace.run(options, 3).0.reason,
-            &["no failover happened in etcd"],
+        let (results, _) = workspace.run(options, 0);
+        assert!(
+            results
+                .evidence
+                .iter()
+                .any(|it| it.name == "group-failover" && it.met)
         );
-        workspace.hold_until_failover();
-        workspace.run(options, 0);
     }
 
     #[test]

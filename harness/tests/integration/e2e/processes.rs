@@ -172,16 +172,12 @@ fn an_exit_under_a_restart_policy_is_a_crash_unless_it_is_declared() {
     };
     let declaration = r#"expected-exits = ["panic: nil map"]"#;
     assert_contains(
-        &run("panic: nil map", "", 4),
-        &["expected-exits", "\"panic: nil map\"]"],
-    );
-    assert_contains(
         &run("panic: nil map", declaration, 0),
         &["status 2: panic: nil map (expected"],
     );
     assert_contains(
         &run("lost the quorum", "", 4),
-        &["n1: sh exited with status 2: lost the quorum"],
+        &["n1: sh exited with status 2: lost the quorum", "expected-exits"],
     );
 }
 

@@ -320,10 +320,12 @@ fn a_node_that_dies_outside_of_a_fault_is_reported() {
     let nodes = nodes(&workspace);
     let (pid, _) = nodes.iter().find(|(_, line)| line.contains("--id=2 ")).unwrap();
     kill(*pid, Signal::SIGKILL).unwrap();
-    finish(child, 4);
+    let output = finish(child, 4);
     let results = workspace.results();
     assert_eq!(results.verdict, RunVerdict::HarnessError);
     assert_contains(&results.reason, &["n2 was killed by signal 9"]);
+    assert_eq!(results.ended.len(), 1, "{output}");
+    assert!(results.ops.ok > 100 && output.contains("read mode"), "{output}");
 }
 
 /// With delayed messages, every coordinator has transactions in doubt at all times.

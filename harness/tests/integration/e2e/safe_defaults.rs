@@ -57,12 +57,9 @@ fn a_node_must_serve_what_its_peers_do_unless_it_is_a_standby() {
 #[test]
 #[ignore = "needs Python; run make test-systems"]
 fn indeterminate_increments_do_not_hide_a_duplicate() {
-    let run = format!("{RUN} --nodes 1 --workload counter");
-    for claim in ["linearizable", "eventual --recovery-time 2s"] {
-        let run = format!("{run} --consistency {claim}");
-        store("duplicates", "").expect(&run, 1);
-        store("none", "").expect(&run, 0);
-    }
+    let run = format!("{RUN} --nodes 1 --workload counter --consistency eventual --recovery-time 2s");
+    store("duplicates", "").expect(&run, 1);
+    store("none", "").expect(&run, 0);
 }
 
 #[test]

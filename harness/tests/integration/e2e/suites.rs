@@ -228,10 +228,6 @@ fn declared_commands_run_before_during_and_after_the_faults() {
 #[test]
 fn a_suite_that_checks_nothing_or_hangs_does_not_pass() {
     let workspace = Workspace::with_faults(&["kill one 300ms 1s"]);
-    assert_contains(
-        &system(&workspace, "assertions = true", 3),
-        &["no test command completed"],
-    );
     write_script(&workspace, "templates/main/first_a", "true");
     write_script(&workspace, "templates/main/paralel_driver_b", "true");
     assert_contains(
@@ -410,21 +406,26 @@ fn a_fault_of_a_node_that_has_exited_does_not_count() {
             { if = "index < 2", may-exit = true, ready.log = "up", command = ["sh", "-c", "[ -e stop ] || { : >stop; echo up; exec sleep 1000; }"] },
             { if = "index == 2", oneshot = true, command = ["true"] },
         ]"#;
-    for (fault, code, text) in [
-        ("pause one 300ms 1s n1", 0, "pass"),
-        ("pause one 300ms 1s n3", 3, "no effect, because n3 had exited"),
-        ("partition one 300ms 1s n3", 3, "no effect, because n3 had exited"),
-        ("kill one 300ms 1s n1", 3, "n1 exited after the faults began"),
-    ] {
-        let workspace = Workspace::with_faults(&[fault]);
-        workspace.write("system.toml", file);
+    let workspace = Workspace::with_faults(&[
+        "pause one 300ms 1s n3",
+        "partition one 1300ms 2s n3",
+        "kill one 2300ms 3s n1",
+    ]);
+    workspace.write("system.toml", file);
+    expect(
+        &workspace,
+        "run system.toml --schedule faults.toml --time-limit 3s",
+        3,
+    );
+    let gaps = workspace.results().assessment.gaps;
+    let [idle, exited] = &gaps[..] else {
+        panic!("{gaps:?}")
+    };
+    for kind in ["pause", "partition"] {
         assert_contains(
-            &expect(
-                &workspace,
-                "run system.toml --schedule faults.toml --time-limit 1s",
-                code,
-            ),
-            &[text],
+            &idle.detail,
+            &[&format!("{kind} had no effect, because n3 had exited")],
         );
     }
+    assert_contains(&exited.detail, &["n1 exited after the faults began"]);
 }

@@ -92,22 +92,6 @@ fn a_node_that_exits_at_startup_is_reported_with_its_output() {
 }
 
 #[test]
-#[ignore = "needs Python; run make test-systems"]
-fn a_run_in_which_a_node_exits_is_checked_up_to_that_point() {
-    let workspace = example("primary-copy");
-    // The server's other threads must not write to the log after the last message.
-    let exit = "import os, sys, threading\n\
-                sys.stderr = open(os.devnull, 'w')\n\
-                def end():\n    os.write(2, b'out of ids\\n')\n    os._exit(7)\n\
-                if sys.argv[1] == 'n2': threading.Timer(5, end).start()\n";
-    workspace.write("node.py", &(exit.to_owned() + &workspace.read("node.py")));
-    let (results, output) = workspace.run("system.toml --time-limit 7s", 4);
-    assert_eq!(results.ended.len(), 1, "{output}");
-    assert_eq!(results.reason, "n2: python3 exited with status 7: out of ids");
-    assert!(results.ops.ok > 100 && output.contains("read mode"), "{output}");
-}
-
-#[test]
 fn invalid_files_and_duplicate_names_are_refused() {
     let workspace = Workspace::new();
     let system = "name = 'mine'\ncommand = ['serve']\n[[read-mode]]\nname = 'any'\n";

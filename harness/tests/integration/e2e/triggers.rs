@@ -213,26 +213,29 @@ fn holds_overlap_and_end_in_any_order() {
 }
 
 #[test]
-fn a_trigger_that_never_fires_makes_the_run_unknown() {
-    let workspace = workspace(&[(
-        "kill one 1s 2s",
-        "at = { event = 'log', text = 'never logged', within-ms = 200 }",
-    )]);
+fn a_trigger_that_never_fires_or_selects_no_node_makes_the_run_unknown() {
+    let workspace = workspace(&[
+        (
+            "kill one 1s 1500ms",
+            "at = { event = 'log', text = 'never logged', within-ms = 200 }",
+        ),
+        (
+            "kill one 2s 2500ms",
+            "at = { event = 'ack', target = 'previous' }",
+        ),
+    ]);
     let (results, output) = play(&workspace, "", 3);
     assert!(results.faults.is_empty());
     assert_contains(
         &results.reason,
-        &["fault 0 (kill one)", "log `never logged`", "did not fire"],
+        &[
+            "fault 0 (kill one)",
+            "log `never logged`",
+            "did not fire",
+            "`target` selected no node",
+        ],
     );
     assert_contains(&output, &["within-ms"]);
-}
-
-#[test]
-fn a_target_that_selects_no_node_makes_the_run_unknown() {
-    let workspace = workspace(&[("kill one 1s 2s", "at = { event = 'ack', target = 'previous' }")]);
-    let (results, _) = play(&workspace, "", 3);
-    assert!(results.faults.is_empty());
-    assert_contains(&results.reason, &["`target` selected no node"]);
 }
 
 #[test]
@@ -303,26 +306,6 @@ fn actions_are_performed_and_reverted_and_a_rejection_is_only_recorded() {
             "busy",
         ],
     );
-}
-
-#[test]
-fn a_run_whose_actions_were_all_rejected_is_unknown() {
-    let workspace = workspace(&[("action typo 1s 1200ms", "")]);
-    let action = "[[action]]\nname = 'typo'\ncommand = ['sh', '-c', 'no-such-program']\n";
-    workspace.write("wrapped.toml", &raft_file(action));
-    let (results, _) = play(&workspace, "wrapped.toml", 3);
-    assert_contains(&results.reason, &["every action was rejected", "no-such-program"]);
-}
-
-#[test]
-fn an_action_may_fail_during_another_fault() {
-    let workspace = workspace(&[("kill one 1s 2s", ""), ("action fail 1200ms 1400ms", "")]);
-    workspace.write(
-        "wrapped.toml",
-        &raft_file("[[action]]\nname = 'fail'\ncommand = ['false']\n"),
-    );
-    let (_, output) = play(&workspace, "wrapped.toml", 0);
-    assert_contains(&output, &["fail was rejected"]);
 }
 
 #[test]

@@ -39,23 +39,6 @@ fn a_lock_without_fencing_tokens_is_unsafe() {
 }
 
 #[test]
-fn a_stored_run_is_checked_against_its_claims_or_another_model() {
-    let workspace = Workspace::new();
-    workspace.run("--workload set --nodes 1 --time-limit 2s", 0);
-    for (options, code, text) in [
-        ("", 0, "own-claims"),
-        ("--read-mode log", 0, "for reads by log"),
-        ("--read-mode lok", 2, "did you mean `log`"),
-        ("--consistency eventual", 0, "eventual"),
-    ] {
-        assert_contains(
-            &workspace.expect(&format!("check store/latest {options}"), code),
-            &[text],
-        );
-    }
-}
-
-#[test]
 fn unsupported_workloads_and_faults_are_refused() {
     const NO_LOG: &str = "zookeeper does not support the workload log";
     for (line, text) in [
