@@ -53,7 +53,7 @@ fn a_fault_of_a_node_that_has_exited_does_not_count() {
     Run::of("exited-node").expect(Pass, &[]);
     for kind in ["pause", "partition"] {
         let run = Run::of("exited-node").edit_fault(0, |it| {
-            (it.kind, it.nodes) = (kind.to_owned(), vec!["n3".to_owned()])
+            (it.kind, it.nodes) = (kind.to_owned(), vec!["n3".to_owned()]);
         });
         run.expect(
             Unknown,
