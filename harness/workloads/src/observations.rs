@@ -108,7 +108,7 @@ fn queued(culprit: &Completion<'_>, others: &[Completion<'_>]) -> Option<Subject
     let element = enqueue.filter(|_| culprit.value.is_null())?.value.clone();
     let (right, wrong) = (
         format!("{element} was enqueued"),
-        format!("the queue was first seen empty without {element}"),
+        format!("the queue was then seen empty without {element}"),
     );
     Some(Subject::new(right, wrong, move |op| match op.f {
         "enqueue" => (*op.value == element).then_some(true),

@@ -189,8 +189,8 @@ impl Set {
                 let (element, adder) = (value(&add.argument), describe_call(&add));
                 let others = match shown {
                     0 => "no final read has it".to_owned(),
-                    1 => "another read has it".to_owned(),
-                    shown => format!("{shown} other reads have it"),
+                    1 => format!("another {which} read has it"),
+                    shown => format!("{shown} other {which} reads have it"),
                 };
                 format!(
                     "process {who}'s {which} read lacks {element}, though {adder} had returned before it began; {others}"
