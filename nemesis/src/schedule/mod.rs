@@ -58,6 +58,7 @@ use crate::grudge::Grudge;
 use crate::host_feature::HostFeature;
 use crate::node::Node;
 use crate::rng;
+use std::ops::Range;
 
 /// One fault of a schedule. Times are milliseconds since the start of the load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,20 +276,12 @@ pub struct Schedule<F = FaultSpec> {
 }
 
 /// How a schedule fits into its time limit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fit {
-    /// The number of faults for which there was no time, apart from fillers.
+    /// The number of faults for which there was no time, apart from those of random episodes.
     pub omitted: usize,
-    /// The number of faults at the end of the schedule that only fill the time.
-    pub fillers: usize,
-}
-
-impl Fit {
-    /// Counts the omission of this many faults at the end of the schedule.
-    pub fn omit_last(&mut self, faults: usize) {
-        self.omitted += faults.saturating_sub(self.fillers);
-        self.fillers = self.fillers.saturating_sub(faults);
-    }
+    /// The IDs of the faults of random episodes.
+    pub random: Vec<Range<u32>>,
 }
 
 impl Default for Schedule {
@@ -426,6 +419,14 @@ pub enum ScheduleError {
 }
 
 impl Schedule {
+    /// Omits the faults from this ID on, because there is no time for them.
+    pub fn omit_from(&mut self, id: u32) {
+        let fit = self.fit.get_or_insert_default();
+        let omitted = self.events.extract_if(.., |fault| fault.id >= id);
+        let is_random = |fault: &ScheduledFault| fit.random.iter().any(|ids| ids.contains(&fault.id));
+        fit.omitted += omitted.filter(|fault| !is_random(fault)).count();
+    }
+
     /// Sorts the faults by start time, and numbers them.
     fn number(&mut self) {
         self.events

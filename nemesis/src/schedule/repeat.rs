@@ -31,6 +31,7 @@ impl Schedule {
         Self {
             events,
             repeat: Some(times),
+            fit: None,
             ..*self
         }
     }
@@ -42,6 +43,7 @@ impl Schedule {
         Self {
             events: self.events[..len].to_vec(),
             repeat: None,
+            fit: None,
             ..*self
         }
     }

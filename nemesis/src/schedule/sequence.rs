@@ -117,7 +117,7 @@ impl Sequence {
         if let Some(limit_ms) = self.limit_ms.filter(|_| required > 0) {
             let sizes = builder.episodes.iter().map(|(faults, _)| *faults);
             let episodes = shorten::ranked(&faults, sizes, required, &self.variants);
-            let fitted = shorten::fit(&episodes, end_ms, limit_ms)?;
+            let fitted = shorten::fit(episodes, end_ms, limit_ms)?;
             (faults, fit) = (fitted.0, Some(fitted.1));
         } else {
             let fitting = builder.episodes.iter().rfind(|(_, stop_ms)| *stop_ms <= end_ms);

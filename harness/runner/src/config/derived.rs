@@ -79,13 +79,9 @@ impl Plan {
                 Adaptation::SlowFailover(time) => faults.measured_failover_time = Some(time),
                 Adaptation::Delayed { from_ms, total_ms } => _ = delays.insert(from_ms, total_ms),
                 Adaptation::Dropped { fault, reason } => {
-                    let (planned, schedule) = (faults.schedule.events.len(), &mut faults.schedule);
-                    schedule.events.retain(|it| it.id < fault);
-                    if reason.is_none() {
-                        schedule
-                            .fit
-                            .get_or_insert_default()
-                            .omit_last(planned - schedule.events.len());
+                    match reason {
+                        None => faults.schedule.omit_from(fault),
+                        Some(_) => faults.schedule.events.retain(|it| it.id < fault),
                     }
                     faults.omission = reason;
                 }

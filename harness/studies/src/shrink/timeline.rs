@@ -62,6 +62,7 @@ impl Timeline {
         let less = Self {
             schedule: Schedule {
                 events: events.collect(),
+                fit: None,
                 ..self.schedule
             },
             time_limit: self.time_limit,
@@ -143,6 +144,7 @@ impl Timeline {
         }
         Schedule {
             events,
+            fit: None,
             ..self.schedule
         }
     }

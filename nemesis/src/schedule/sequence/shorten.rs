@@ -113,11 +113,13 @@ fn packed(
         let moved = episode.at(now_ms, percent);
         let stop_ms = moved.iter().map(|it| it.stop_ms).max().unwrap_or(now_ms);
         if stop_ms <= end_ms {
-            fit.fillers = if episode.is_of_first_pass {
-                0
-            } else {
-                fit.fillers + moved.len()
-            };
+            // The episodes do not overlap, so the positions of their faults become their IDs.
+            let ids = faults.len() as u32..(faults.len() + moved.len()) as u32;
+            match fit.random.last_mut() {
+                _ if episode.is_of_first_pass => {}
+                Some(last) if last.end == ids.start => last.end = ids.end,
+                _ => fit.random.push(ids),
+            }
             faults.extend(moved);
             now_ms = stop_ms + shortened(GAP_MS.0, percent);
         } else if episode.is_of_first_pass {
@@ -129,7 +131,7 @@ fn packed(
 
 /// The faults of the [`ranked`] episodes that end by `end_ms`, in a load of `limit_ms`.
 pub(super) fn fit(
-    episodes: &[Episode<'_>],
+    mut episodes: Vec<Episode<'_>>,
     end_ms: u64,
     limit_ms: u64,
 ) -> Result<(Vec<ScheduledFault>, Fit), ScheduleError> {
@@ -151,7 +153,11 @@ pub(super) fn fit(
         )
     };
     let percent = (0..=100).rev().step_by(5).find(is_enough).unwrap_or(0);
-    let (faults, fit) = packed(episodes, (head_ms, end_ms), percent);
+    if percent == 100 {
+        // If there is time for all, the waits of the run must not omit a default episode in favor of a random one.
+        episodes.sort_by_key(|episode| !episode.is_of_first_pass);
+    }
+    let (faults, fit) = packed(&episodes, (head_ms, end_ms), percent);
     if !faults.is_empty() {
         return Ok((faults, fit));
     }
@@ -265,11 +271,16 @@ mod tests {
             };
             let default = first_pass.generate(seed, 0).unwrap().events.len();
             let schedule = generate(seed, 20_000).unwrap();
-            let omitted = schedule.fit.unwrap().omitted;
+            let omitted = schedule.fit.as_ref().unwrap().omitted;
             assert!(schedule.events.len() + omitted >= default, "{seed}");
             replaced += usize::from(omitted > 0 && schedule.events.len() + omitted > default);
-            let long = generate(seed, 120_000).unwrap().fit.unwrap();
-            assert!(long.omitted == 0 && long.fillers > 0, "{seed}: {long:?}");
+            // A run that has no time for any fault omits exactly the default ones.
+            let mut none = schedule.clone();
+            none.omit_from(0);
+            assert_eq!(none.fit.unwrap().omitted, default, "{seed}");
+            let mut long = generate(seed, 60_000).unwrap();
+            long.omit_from(default as u32);
+            assert_eq!(long.fit.unwrap().omitted, 0, "{seed}");
         }
         assert!(replaced > 0);
     }

@@ -235,7 +235,7 @@ fn without_volumes(run: &Recording) -> Option<Limit> {
 
 /// There may be no time for some of the default episodes, or for the last faults of a stretched schedule.
 fn of_short_schedule(plan: &Plan) -> Option<Limit> {
-    let omitted = plan.faults.schedule.fit?.omitted;
+    let omitted = plan.faults.schedule.fit.as_ref()?.omitted;
     let detail = format!(
         "{} of the schedule did not fit into the load",
         plural(omitted as u64, "fault")

@@ -117,7 +117,9 @@ fn waits_replace_later_faults_under_a_time_limit() {
     assert_eq!(adapted.load.time_limit, Span::seconds(120));
     assert!(2 * adapted.faults.schedule.events.len() < planned.faults.schedule.events.len());
     assert_eq!(adapted.faults.schedule.kinds(), planned.faults.kinds);
-    let omitted = |plan: &Plan| plan.faults.schedule.fit.unwrap().omitted;
+    let omitted = |plan: &Plan| plan.faults.schedule.fit.as_ref().unwrap().omitted;
+    assert_eq!(omitted(&adapted), 0, "only random episodes are replaced");
+    let (planned, adapted, _) = conduct("partition,kill --time-limit 1m", Some(10_000), Some(3_000));
     assert!(omitted(&planned) == 0 && omitted(&adapted) > 0);
 }
 
