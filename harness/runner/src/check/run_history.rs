@@ -47,7 +47,7 @@ pub struct RunHistory<'a> {
 /// The values of the operations, in the form that their checkers read.
 enum Values<'a> {
     Registers(History),
-    Calls(WorkloadCalls<'a>),
+    Calls(Box<WorkloadCalls<'a>>),
     /// Only a description of each operation, or nothing.
     Texts(Vec<String>),
 }
@@ -147,12 +147,12 @@ impl<'a> RunHistory<'a> {
                 ..empty(header)
             },
             warnings: imported.warnings.iter().map(ToString::to_string).collect(),
-            values: Values::Calls(WorkloadCalls {
+            values: Values::Calls(Box::new(WorkloadCalls {
                 imported,
                 ops,
                 file: file.to_owned(),
                 leases: None,
-            }),
+            })),
             ..Self::default()
         }
     }
