@@ -1,11 +1,11 @@
 //! The input data of a run's report.
 
+use splitbrain_check::Operations;
 use splitbrain_checker::history::OpIndex;
 
 use crate::faults::{self, Band};
 use crate::messages::Diagram;
 use crate::results::{NemesisEvent, RunResults};
-use splitbrain_check::Operations;
 
 /// How stale one read was. Both figures are provable lower bounds.
 #[derive(Clone, Copy, Debug, PartialEq)]

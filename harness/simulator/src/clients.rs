@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::Value;
+use splitbrain_check::OpKind;
 use splitbrain_checker::history::{Action, Header, Outcome};
 use splitbrain_consensus::sim::{ClientOutcome, ClientRequest, Clients, Next, RESPONSES_AFTER_HEALING};
 use splitbrain_consensus::{NodeId, Refusal, Time, Version};
@@ -23,7 +24,6 @@ use crate::history::{Buffer, Event, Response};
 use crate::load::response::{interpret, perform};
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{Placement, Request, Thread};
-use splitbrain_check::OpKind;
 
 /// The interval between a client's final operations. It is short, because there may be many reads.
 const LAST_PAUSE_US: u64 = 1_000;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::history::{Action, Key, Value};
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::{Failure, RandomSource, Script, ScriptedFault, SimConfig, TimedFault};
@@ -12,7 +13,6 @@ use super::client_config::ClientConfig;
 use super::recording::{GeneratedOps, Invocation};
 use super::seeds::{Campaign, RunResult, SeedFailure};
 use crate::workload::{Placement, Request};
-use splitbrain_check::{Operation, Operations};
 
 /// The latest time at which faults may heal: one hour of virtual time.
 const HEAL_US_MAX: u64 = 3_600_000_000;

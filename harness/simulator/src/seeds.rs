@@ -7,6 +7,7 @@ use std::sync::{Mutex, Once};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use splitbrain_check::Operations;
 use splitbrain_checker::Verdict;
 use splitbrain_consensus::sim::{Failure, Nemesis, Outcome, SimConfig, features};
 use splitbrain_reports::results::Counterexample;
@@ -18,7 +19,6 @@ use super::recording::Invocation;
 use super::recording::Recording;
 use super::verdict::{CheckedHistory, check};
 use crate::config::unpromised;
-use splitbrain_check::Operations;
 
 thread_local! {
     /// Where this thread last panicked.

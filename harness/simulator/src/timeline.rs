@@ -1,5 +1,6 @@
 //! Prints a small simulated run event by event.
 
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::Outcome;
 use splitbrain_consensus::NodeId;
 use splitbrain_consensus::sim::ScriptedFault;
@@ -8,9 +9,6 @@ use super::report::{anomaly, what};
 use super::scenario::{Replayer, Scenario};
 use super::seeds::{RunResult, SeedFailure};
 use crate::output::{self, Table};
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// One row of the timeline.
 struct TimelineEvent {

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
-use splitbrain_check::Outcome;
+use splitbrain_check::{Operations, Outcome};
 use splitbrain_checker::Verdict;
 use splitbrain_checker::codec::Format;
 use splitbrain_checker::consistency::Consistency;
@@ -13,12 +13,10 @@ use splitbrain_reports::results::{ClaimVerdict, Counterexample, JOINT};
 
 use super::client_config::ClientConfig;
 use super::recording::{Invocation, Recording};
-use crate::check::RunHistory;
 use crate::check::claim_checker::Context;
 use crate::check::claims::groups;
-use crate::check::run_options;
+use crate::check::{RunHistory, run_options};
 use crate::units::Span;
-use splitbrain_check::Operations;
 
 /// Simulated histories are short, so a check that takes this long is stuck.
 const CHECK_TIME_LIMIT: Duration = Duration::from_secs(60);

@@ -10,6 +10,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, ReadModeId};
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{ClaimVerdict, JOINT};
+use splitbrain_runner::config::registry::Registry;
 
 use super::check::CheckArgs;
 use super::check_modes::{held_for_each, not_together, note_modes};
@@ -24,7 +25,6 @@ use crate::report::responders;
 use crate::store::RunDirectory;
 use crate::workload::Model;
 use crate::{names, output};
-use splitbrain_runner::config::registry::Registry;
 
 /// The label for a check of several read modes that claim different models.
 pub(super) const OWN_CLAIMS: &str = "own-claims";

@@ -1,12 +1,12 @@
 //! Measuring a system's failover time in a short run, for commands that plan the faults of many runs.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::{FaultSpec, Schedule, ScheduledFault};
 use splitbrain_reports::results::RunResults;
 
 use crate::units::Span;
-use std::collections::BTreeSet;
 
 /// A system that fails over faster than this spends its time working and not waiting, so acceleration gains little.
 pub(crate) const SLOW_FAILOVER: Duration = Duration::from_secs(3);

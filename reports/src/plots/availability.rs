@@ -1,6 +1,7 @@
 //! The availability plot: the fraction of `ok` ops at each node.
 
 use plotters::prelude::*;
+use splitbrain_check::Operation;
 use splitbrain_checker::history::Outcome;
 
 use super::Plot;
@@ -10,7 +11,6 @@ use super::frame::{self, Entry, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
-use splitbrain_check::Operation;
 
 /// The height of a node's strip in pixels.
 const STRIP: u32 = 34;

@@ -1,10 +1,10 @@
 //! Groups ops into time windows, and finds outages at a finer resolution than the windows.
 
+use splitbrain_check::Operation;
 use splitbrain_checker::history::Outcome;
 
 use super::frame::PlotData;
 use crate::report::TimeRange;
-use splitbrain_check::Operation;
 
 /// The maximum number of windows in a plot, each about three pixels wide.
 const MAX_WINDOWS: u64 = 280;

@@ -1,6 +1,7 @@
 //! Latency: every op as a point, and quantiles over time.
 
 use plotters::prelude::*;
+use splitbrain_check::{OpKind, Operation};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::stats::quantile;
 
@@ -13,8 +14,6 @@ use super::theme;
 use super::thin::{MAX_ORDINARY, Point, thin};
 use crate::format;
 use crate::timeline::refused;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
 
 /// The slowest `1 / OUTLIER_ONE_IN` of all `ok` ops are outliers, which downsampling must keep.
 const OUTLIER_ONE_IN: usize = 200;

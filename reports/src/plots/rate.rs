@@ -1,6 +1,7 @@
 //! The throughput plot: ops per second by outcome.
 
 use plotters::prelude::*;
+use splitbrain_check::{OpKind, Operation};
 use splitbrain_checker::history::Outcome;
 
 use super::Plot;
@@ -10,8 +11,6 @@ use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::Shape;
 use super::theme;
 use crate::format;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
 
 /// The series: ok by action, then all fail, all info.
 const SERIES: [(&str, RGBColor, u32); 5] = [

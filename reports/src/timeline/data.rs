@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
+use splitbrain_check::{OpKind, Operation};
 use splitbrain_checker::history::{Action, Outcome};
 
 use super::columns::{Column, PackedColumn};
@@ -12,8 +13,6 @@ use crate::faults::{self, RoleSpan};
 use crate::format::shorten;
 use crate::report::{ReadStaleness, RunData, TimeRange};
 use crate::results::RunResults;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
 
 /// The approximate character budget for the texts of all ops, and the limits for a single op.
 const TEXT_CHARS: usize = 3_000_000;

@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
+use splitbrain_check::{Operation, Operations};
 
 /// Which lane each op is on.
 #[derive(Clone, Debug, PartialEq, Eq)]

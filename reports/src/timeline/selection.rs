@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::history::Outcome;
 
 use crate::report::{ReadStaleness, RunData};
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// The maximum number of ops embedded in a page. They take about 3 MB.
 pub(crate) const MAX_OPS: usize = 100_000;

@@ -1,6 +1,6 @@
 //! Tests of the run page.
 
-use crate::sample_run::run_page;
+use splitbrain_check::Operation;
 use splitbrain_checker::history::{
     Action, Key, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId, Value, Version,
 };
@@ -8,7 +8,7 @@ use splitbrain_reports::plot_run;
 use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
 
 use crate::sample_run;
-use splitbrain_check::Operation;
+use crate::sample_run::run_page;
 
 /// The page without its embedded scripts and styles.
 fn without_assets(page: &str) -> String {

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::sample_run::run_page;
 use serde_json::{Value, json};
+use splitbrain_check::Operation;
 use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_reports::check::{CheckReport, CheckedOp};
 use splitbrain_reports::messages::{Diagram, Message};
@@ -12,7 +12,7 @@ use splitbrain_reports::{RunData, check_page};
 
 use crate::browser;
 use crate::sample_run;
-use splitbrain_check::Operation;
+use crate::sample_run::run_page;
 
 const MARKUP: &str = "\"'`></title></script><script>window.injected=1</script><img src=x onerror=window.injected=2>--!>\u{2028}";
 

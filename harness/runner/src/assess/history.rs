@@ -3,7 +3,7 @@
 use std::io::BufRead as _;
 use std::time::{Duration, Instant};
 
-use splitbrain_check::{CheckOptions, RunTimes};
+use splitbrain_check::{CheckOptions, Operations, RunTimes};
 use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
 use splitbrain_checker::lost_writes::{Lost, lost};
 use splitbrain_checker::versions::Ordered;
@@ -14,15 +14,13 @@ use crate::check::anomaly_names::claims_the_newest;
 use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
-use crate::check::run_options;
-use crate::check::{RunHistory, memory, run_history, sessions};
+use crate::check::{RunHistory, memory, run_history, run_options, sessions};
 use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::history::{Tally, seconds_between};
 use crate::recording::{Facts, ModelCheck};
 use crate::report::write::count_ops;
 use crate::store::RunDirectory;
-use splitbrain_check::Operations;
 
 /// What the history of a run shows.
 #[derive(Default)]

@@ -2,9 +2,11 @@
 
 use std::path::PathBuf;
 
+use splitbrain_check::Operations;
 use splitbrain_checker::history::History;
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::results::{FaultRecord, NemesisEvent};
+use splitbrain_systems::TestedSystem;
 
 use super::acceleration::Acceleration;
 use super::history::{Examined, examine};
@@ -18,8 +20,6 @@ use crate::history::read_nemesis;
 use crate::recording::Facts;
 use crate::report::messages::{Journals, Summary};
 use crate::store::RunDirectory;
-use splitbrain_check::Operations;
-use splitbrain_systems::TestedSystem;
 
 /// All that was recorded of a run, with its history checked.
 pub(crate) struct Recording {

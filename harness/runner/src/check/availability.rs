@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::Outcome;
 use splitbrain_reports::results::FaultRecord;
 use splitbrain_service::wire::ErrorCode;
 
 use crate::config::availability::Availability;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// A request that has waited this long when a fault is healed was blocked by it, and was not merely slow.
 const BLOCKED_NS: u64 = 500_000_000;

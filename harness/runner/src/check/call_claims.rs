@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation};
+use splitbrain_check::{
+    CheckOptions, Input, Operation, Operations, Outcome, Selected, Workload, check, isolation,
+};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::Imported;
 use splitbrain_checker::history::ReadModeId;
@@ -18,8 +20,6 @@ use crate::failure::Result;
 use crate::output;
 use crate::workload::ops::{EVENTUAL, Effect};
 use crate::workload::{Model, Ops};
-use splitbrain_check::{Operation, Operations};
-use splitbrain_check::{Selected, Workload};
 
 /// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
 pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splitbrain_check::{CheckOptions, Outcome};
+use splitbrain_check::{CheckOptions, Operation, Operations, Outcome};
 use splitbrain_checker::history::{History, Outcome as OpOutcome};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, LatencyMs, StalenessFigures};
@@ -12,7 +12,6 @@ use super::claim_checker::{ClaimChecker, Context};
 use super::register_claims::RegisterClaims;
 use crate::config::plan::{JudgedMode, Plan};
 use crate::failure::Result;
-use splitbrain_check::{Operation, Operations};
 
 /// The claims of a run and their verdicts.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,8 @@
 //! Checks claims on the compact history of registers.
 
-use splitbrain_check::{CheckOptions, Input, Outcome, Registers, check, counterexample, held_over};
+use splitbrain_check::{
+    CheckOptions, Input, Operations, Outcome, Registers, check, counterexample, held_over,
+};
 use splitbrain_checker::consistency::{Consistency, FinalState, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{Action, History, VersionScope};
@@ -10,13 +12,11 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use super::anomaly_names::naming;
 use super::claim_checker::{ClaimChecker, Context};
-
 use super::invariants::{DURABILITY, judge_numbering};
 use super::results;
 use super::sessions::{clients_moved, is_reportable};
 use crate::config::catalog;
 use crate::failure::Result;
-use splitbrain_check::Operations;
 
 /// The reason of a claim that had no chance to be violated.
 pub(super) fn too_few_reads(reads: u64) -> String {

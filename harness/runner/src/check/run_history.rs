@@ -6,12 +6,12 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use splitbrain_check::abbreviate::shortened;
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::codec::{Content, Format, Imported};
 use splitbrain_checker::history::{
     Header, History, Key, NodeName, Problem, ProcessId, ReadError, ReadModeId, read_native,
 };
-
 use splitbrain_reports::ReadStaleness;
 
 use super::call_claims::CallClaims;
@@ -23,7 +23,6 @@ use crate::config::plan::Plan;
 use crate::store::compaction;
 use crate::workload::Ops;
 use crate::workload::ops::Effect;
-use splitbrain_check::{OpKind, Operation, Operations};
 
 const BUFFER_BYTES: usize = 256 << 10;
 

@@ -5,14 +5,13 @@
 
 use std::collections::HashMap;
 
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_reports::results::Claim;
 
 use crate::config::claims::{PER_CONNECTION, model_of};
 use crate::config::plan::Plan;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// Whether a client read by one of these read modes at another server than that of its previous successful operation.
 #[must_use]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Mixture, Schedule, UpgradeVariant};
+use splitbrain_systems::TestedSystem;
 
 use super::actions::name_actions;
 use super::defaults::TIME_LIMIT_DEFAULT;
@@ -18,7 +19,6 @@ use crate::failure::Result;
 use crate::failure::contradiction;
 use crate::units::{Span, Timing};
 use crate::workload::mix_seed;
-use splitbrain_systems::TestedSystem;
 
 /// The shortest run, before stretching, in which partitions, kills and pauses each get their turn.
 pub(crate) const UNSTRETCHED_MIN_MS: u64 = 10_000;

@@ -11,6 +11,7 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{DataModel, Header, VersionScope};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Schedule};
+use splitbrain_systems::TestedSystem;
 use splitbrain_systems::{Maelstrom, PROGRAM, SystemSpec};
 
 use super::catalog;
@@ -29,7 +30,6 @@ use crate::user_workload::{self, Program};
 use crate::workload::{
     Mix, OPT_IN_WORKLOADS, OpGenerator, Ops, Spacing, WORKLOADS, Weights, Workload, default_load, ops,
 };
-use splitbrain_systems::TestedSystem;
 
 /// The plan of one run. It is cheap to clone, and only this module's parent can change one.
 #[derive(Clone, Debug, PartialEq)]

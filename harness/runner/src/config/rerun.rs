@@ -1,11 +1,11 @@
 //! Options as the command line that gives them.
 
 use std::borrow::Cow;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use super::options::Options;
 use crate::output::is_unprintable;
-use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 
 /// The flags that may stand alone.
 const STOP_ON_VIOLATION: &str = "stop-on-violation";

@@ -5,18 +5,18 @@ use std::path;
 
 use splitbrain_nemesis::network::NODES_MAX;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::TestedSystem;
 use splitbrain_systems::{OfferedMode, PROGRAM, SystemSpec};
 
 use super::byzantine::nodes_can_lie;
-use super::disks::disks_can_fail;
-use super::external;
-use super::faults::faults;
-
 use super::byzantine::without_trust_in_nodes;
 use super::catalog::{self};
 use super::claims;
 use super::clients::{concurrency, every_mode_is_read, mix, pace, rate_max, usual_op_timeout, usual_rate};
 use super::defaults::{CHECK_TIME_LIMIT_DEFAULT, STORE_DEFAULT, TIME_LIMIT_DEFAULT, default_name};
+use super::disks::disks_can_fail;
+use super::external;
+use super::faults::faults;
 use super::levels::one_level;
 use super::options::Options;
 use super::plan::{FaultPlan, LoadPlan, Parts, Plan, Resolved, Topology, node_names};
@@ -30,7 +30,6 @@ use crate::host::HostFacts;
 use crate::output;
 use crate::utc::Utc;
 use crate::workload::{Mix, Spacing, Workload};
-use splitbrain_systems::TestedSystem;
 
 /// The plan that the options describe.
 ///

@@ -22,6 +22,7 @@
 //! With `at` and `until`, a fault is injected and healed at a [`Trigger`].
 //! With `wait-for-failover = "60s"`, a fault that removes the leader is held for up to that long until the run's first failover.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::path::Path;
 
@@ -36,7 +37,6 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::units::Span;
 use crate::workload::mix_seed;
-use std::collections::BTreeSet;
 
 /// The size limit of a schedule, in MiB: room for more than 100,000 faults.
 const MIB_MAX: u64 = 16;

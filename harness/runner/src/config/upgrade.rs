@@ -4,12 +4,12 @@ use std::path::Path;
 
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_systems::NodePlan;
+use splitbrain_systems::TestedSystem;
 
 use super::catalog;
 use super::plan::{Plan, Resolved};
 use super::resolve::system_options;
 use crate::failure::{Result, contradiction};
-use splitbrain_systems::TestedSystem;
 
 /// The plan as it is on upgraded nodes, if it has an upgrade. `--upgrade-to` is a version, a system or an option.
 ///

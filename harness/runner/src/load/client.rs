@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use splitbrain_check::OpKind;
 use splitbrain_checker::history::{Outcome, ProcessId};
 use splitbrain_drivers::Completion;
 use splitbrain_nemesis::node::Node;
@@ -22,7 +23,6 @@ use crate::history::{Event, Response};
 use crate::recording::Cause;
 use crate::workload::ops::{Effect, Mark, Op};
 use crate::workload::{Placement, Thread};
-use splitbrain_check::OpKind;
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
 /// microseconds would fill the history with failures.

@@ -1,6 +1,7 @@
 //! Interprets the completion of a call as the response to an operation. Real and simulated clients share this.
 
 use serde_json::Value as Json;
+use splitbrain_check::OpKind;
 use splitbrain_checker::history::{Action, CompletionDetails, NodeName, Outcome, Value, Version};
 use splitbrain_consensus::NodeId;
 use splitbrain_drivers::Completion;
@@ -9,7 +10,6 @@ use splitbrain_service::wire::{self, Era, ErrorCode, ReplyBody};
 use crate::history::Response;
 use crate::workload::ops::{Effect, Op, OpGenerator};
 use crate::workload::{self, Thread};
-use splitbrain_check::OpKind;
 
 /// The response to `op` in a cluster of so many `nodes`, which the generator learns of. If it is malformed, the outcome is unknown
 /// and the second value completes the sentence "the response ...".

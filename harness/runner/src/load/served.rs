@@ -2,8 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::workload::Weights;
 use splitbrain_check::OpKind;
+
+use crate::workload::Weights;
 
 /// Counts of the ok operations that were invoked since the last [`restart`](Self::restart).
 #[derive(Debug)]

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::event_log::Cause;
@@ -15,9 +16,6 @@ use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::logs::operations;
 use crate::store::RunDirectory;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
 /// every key is read at every node, has no part in the rate.

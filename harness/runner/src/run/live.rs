@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use splitbrain_nemesis::membership::FixedMembers;
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::TestedSystem;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{self, MissedTickBehavior};
@@ -38,7 +39,6 @@ use crate::logs::capture::ClientErrors;
 use crate::recording::{EarlyStop, Event, Journal, LoadFigures, Reach, Symptoms, Unserved};
 use crate::suite::Suite;
 use crate::units::Span;
-use splitbrain_systems::TestedSystem;
 
 /// A longer wait is shown in the progress line.
 pub(super) const SILENT_WAIT: Duration = Duration::from_secs(3);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
 use splitbrain_consensus::Version;
+use splitbrain_drivers::SharedDriver;
 use splitbrain_drivers::{Call, Completion, Connection, transcript};
 use splitbrain_reports::results::SystemError;
 use splitbrain_service::wire::{ErrorCode, Outcome, ReplyBody, RequestBody, encode_reply};
@@ -19,7 +20,6 @@ use crate::config::profile::Profile;
 use crate::output;
 use crate::recording::Event;
 use crate::workload::Weights;
-use splitbrain_drivers::SharedDriver;
 
 /// A key that no workload uses, and that fits into a signed integer of 32 bits.
 const KEY: u64 = (1 << 31) - 1;

@@ -8,13 +8,12 @@
 
 use std::collections::BTreeMap;
 
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::history::{NodeName, Outcome};
 use splitbrain_nemesis::node::Node;
 use splitbrain_reports::comparison::{AroundCut, Availability, SLOT_MS, Slots};
 
 use crate::report::quorums::{Cut, Cuts, Interval, Side};
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 const SLOT_NS: u64 = SLOT_MS * 1_000_000;
 /// How far before each cut slots are counted, and how far after it; a fault lasts four seconds at most.

@@ -1,18 +1,18 @@
 //! A worked example of a stale read: the very ops that make it one.
 
 use std::cmp::Reverse;
+use std::time::Duration;
 
-use crate::check::run_options;
-use crate::units::Span;
 use splitbrain_check::counterexample::outcome_name;
 use splitbrain_check::{Input, Registers, check};
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_checker::history::VersionScope;
-use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value};
+use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
-use std::time::Duration;
+
+use crate::check::run_options;
+use crate::units::Span;
 
 const NS_PER_MS: f64 = 1e6;
 

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use splitbrain_check::{Input, OpKind, Operation, Operations, Registers, check};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Outcome, ReadModeId, VersionScope};
 use splitbrain_checker::lost_writes::{Lost, lost};
@@ -13,12 +14,10 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs
 use super::available::{Counts, NearCuts};
 use super::scenarios::{Column, Observation};
 use super::{example, joint};
-use crate::check::RunHistory;
 use crate::check::anomaly_names::claims_the_newest;
 use crate::check::long::Long;
-use crate::check::results;
-use crate::check::run_options;
 use crate::check::sessions::{clients_moved, is_reportable};
+use crate::check::{RunHistory, results, run_options};
 use crate::claims::model_of;
 use crate::config::defaults::OK_OPS_MIN;
 use crate::config::plan::Plan;
@@ -28,8 +27,6 @@ use crate::report::quorums::Cuts;
 use crate::store::RunDirectory;
 use crate::store::compaction;
 use crate::units::Span;
-use splitbrain_check::{Input, Registers, check};
-use splitbrain_check::{OpKind, Operation, Operations};
 
 /// Points of a curve that are kept: more than a plot can show.
 const CURVE_POINTS_MAX: usize = 160;

@@ -11,6 +11,7 @@ mod faults;
 mod ops;
 mod verdict;
 
+use splitbrain_check::Operations;
 use splitbrain_checker::history::History;
 use splitbrain_reports::event_log::{Cause, Excerpt};
 use splitbrain_reports::results::{Answered, ClaimVerdict, EndedNode, NemesisEvent, RunResults, RunVerdict};
@@ -18,7 +19,6 @@ use splitbrain_reports::{ReadStaleness, RunData, render_run};
 
 use faults::{faults, nemesis};
 use ops::synthetic_ops;
-use splitbrain_check::Operations;
 use verdict::results;
 
 const MS: u64 = 1_000_000;

@@ -1,5 +1,6 @@
 //! The history must satisfy the claim of each read mode, and the checker must decide each.
 
+use splitbrain_check::OpKind;
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_reports::assessment::{Finding, Gap, MissedWrites};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, JOINT};
@@ -7,7 +8,6 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, JOINT};
 use crate::assess::names::UNDECIDED;
 use crate::assess::outcome::Outcome;
 use crate::assess::{Recording, findings};
-use splitbrain_check::OpKind;
 
 /// How many errors of updates a finding quotes.
 const QUOTED_MAX: usize = 4;

@@ -1,13 +1,12 @@
 //! Whether session guarantees were tested across servers.
 
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::history::{self};
 use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
 use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::check::sessions;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// The name of the condition that the clients of each session claim changed servers.
 const CLIENTS_MOVED: &str = "clients-moved";

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use splitbrain_check::{Operation, Operations};
 use splitbrain_checker::history::{self};
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_nemesis::grudge::CutShape;
@@ -21,8 +22,6 @@ use crate::cluster::container::layer;
 use crate::config::plan::Plan;
 use crate::config::profile::Profile;
 use crate::recording::{Containers, Reach};
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// How many files a message lists.
 const LISTED_MAX: usize = 3;

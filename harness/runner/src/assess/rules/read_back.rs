@@ -1,12 +1,12 @@
 //! Reads must return data that was written.
 
+use splitbrain_check::Operation;
 use splitbrain_checker::history::{self};
 use splitbrain_reports::results::Condition;
 
 use crate::assess::Recording;
 use crate::assess::names::READ_BACK;
 use crate::assess::outcome::{Outcome, condition, conditions};
-use splitbrain_check::Operation;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     conditions(evaluate(run))

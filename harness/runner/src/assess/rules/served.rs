@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::{self};
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Condition, FaultRecord};
@@ -9,9 +10,6 @@ use splitbrain_reports::results::{Condition, FaultRecord};
 use crate::assess::Recording;
 use crate::assess::names::SERVED_AFTER_FAULTS;
 use crate::assess::outcome::{Outcome, condition, conditions};
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 pub(super) fn check_before_faults(run: &Recording) -> Vec<Outcome> {
     let [before, _] = quiet_ns(&run.faults);

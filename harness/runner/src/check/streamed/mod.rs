@@ -5,11 +5,12 @@ mod sample;
 mod tests;
 
 use std::collections::BTreeSet;
+use std::fs::Metadata;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use splitbrain_check::{CheckOptions, Input, Outcome, check, isolation};
+use splitbrain_check::{CheckOptions, Error, Input, Outcome, Workload, check, isolation};
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::history::{Problem, ReadError};
@@ -20,13 +21,10 @@ use super::call_claims::{Errors, advise_lower_rate, is_selected};
 use super::claim_checker::{ClaimChecker, Context};
 use super::claims::context;
 use super::leases::Tolerance;
-
 use super::{RunHistory, memory, run_history};
 use crate::config::plan::Plan;
 use crate::failure::Failure;
 use crate::workload::{OPT_IN_WORKLOADS, Ops, WORKLOADS};
-use splitbrain_check::{Error, Workload};
-use std::fs::Metadata;
 
 /// The minimum number of operations in a window of a set, a counter or a queue.
 const WINDOW_OPS: usize = if cfg!(test) { 12 } else { 4096 };

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 
+use splitbrain_check::Operation;
 use splitbrain_check::abbreviate::shortened;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::Entry;
@@ -12,7 +13,6 @@ use super::Streamed;
 use crate::check::sample::Sample;
 use crate::check::{RunHistory, run_history};
 use crate::failure::{Failure, Result};
-use splitbrain_check::Operation;
 
 /// Callers see the ops in batches of this size.
 const BATCH_OPS: usize = 4096;

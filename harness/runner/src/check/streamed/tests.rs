@@ -1,23 +1,19 @@
 use serde_json::{Value, json};
-use splitbrain_check::Outcome;
 use splitbrain_check::isolation::{self, strongest_held};
+use splitbrain_check::{Claim, Input, Outcome, check};
 use splitbrain_checker::history::{CompletionDetails, Outcome as OpOutcome, ProcessId};
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::{Streamed, WINDOW_OPS};
 use crate::check::claim_checker::ClaimChecker;
 use crate::check::claims::context;
-use crate::check::run_options;
-
-use crate::check::RunHistory;
-use crate::check::run_history;
+use crate::check::{RunHistory, run_history, run_options};
 use crate::config::options::Options;
 use crate::config::plan::Plan;
 use crate::config::registry::Registry;
 use crate::history::{Buffer, Event, Response};
 use crate::workload::ops::{EVENTUAL, Effect, OWN_RULE, Op};
 use crate::workload::{Random, Thread};
-use splitbrain_check::{Claim, Input, check};
 
 const LOAD_STEPS: u64 = 150;
 

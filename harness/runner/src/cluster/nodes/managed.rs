@@ -14,6 +14,7 @@ use splitbrain_nemesis::network::{Network, address};
 use splitbrain_nemesis::node::Node;
 use splitbrain_nemesis::process::{LogFiles, NodeProcess, NodeProcesses, UnexpectedExit};
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_systems::TestedSystem;
 use splitbrain_systems::{CLIENT_PORT, Clocks, ClusterPlan, NodeAddrs, NodeSpec, Site, SystemSpec};
 
 use super::{Cluster, DISKS};
@@ -29,7 +30,6 @@ use crate::config::profile::Profile;
 use crate::config::upgrade::{check_differs, check_programs, upgraded};
 use crate::failure::{Failure, Result, host};
 use crate::store::RunDirectory;
-use splitbrain_systems::TestedSystem;
 
 /// The running program, even if its file has been replaced.
 const THIS_PROGRAM: &str = "/proc/self/exe";

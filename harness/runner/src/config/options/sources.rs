@@ -1,5 +1,6 @@
 //! Reads options from files and command lines, and merges them.
 
+use std::ffi::OsString;
 use std::path::Path;
 
 use clap::{Args, Command, FromArgMatches as _};
@@ -7,7 +8,6 @@ use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
 use super::Options;
 use crate::failure::{Failure, Result};
-use std::ffi::OsString;
 
 impl Options {
     /// The options in a TOML file.

@@ -2,6 +2,7 @@
 //!
 //! A cluster that has just started may not be ready to fail over, so a run makes two attempts before it stops waiting.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Step};
@@ -13,7 +14,6 @@ use crate::config::time_scale::{FAILOVER_WAIT, Failover, LONG_FAULT, TimeScale, 
 use crate::faults::failovers::Succession;
 use crate::recording::Event;
 use crate::units::Span;
-use std::collections::BTreeSet;
 
 /// How many faults are held without a failover before the run gives up.
 const ATTEMPTS: u32 = 2;

@@ -8,6 +8,7 @@ mod onset;
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Range;
 
+use splitbrain_check::Operations;
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::assessment::{Finding, FindingKind};
@@ -21,7 +22,6 @@ use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
 use crate::store::RunDirectory;
-use splitbrain_check::Operations;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How many operations, faults and leader changes are listed.

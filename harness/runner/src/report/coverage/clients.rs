@@ -2,13 +2,11 @@
 //!
 //! Reads tell less: most systems have some that any node answers at any time.
 
+use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::Outcome;
 use splitbrain_nemesis::node::Node;
 
 use super::anchors::Anchor;
-use splitbrain_check::OpKind;
-use splitbrain_check::Operation;
-use splitbrain_check::Operations;
 
 /// The sentence, if anybody wrote before `end_ns`.
 pub(super) fn tell(anchor: &Anchor, end_ns: u64, history: &Operations) -> Option<(u64, String)> {

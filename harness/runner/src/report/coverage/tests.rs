@@ -1,5 +1,4 @@
-use splitbrain_checker::history::History;
-use splitbrain_checker::history::{Action, Key, NodeName, Op, Outcome, ProcessId, Value};
+use splitbrain_checker::history::{Action, History, Key, NodeName, Op, Outcome, ProcessId, Value};
 use splitbrain_nemesis::network::capture::CapturedSegments;
 use splitbrain_nemesis::network::capture::{ConnectionEvent, Segment};
 use splitbrain_nemesis::node::Node;

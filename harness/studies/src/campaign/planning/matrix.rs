@@ -1,5 +1,6 @@
 //! Expands a matrix into units.
 
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::{MutantInfo, Venue};
 
 use crate::campaign::planning::file::Matrix;
@@ -10,7 +11,6 @@ use crate::config;
 use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
-use splitbrain_runner::config::registry::Registry;
 
 /// The nemesis name that disables fault injection.
 const NO_NEMESIS: &str = "none";

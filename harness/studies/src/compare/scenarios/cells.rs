@@ -11,26 +11,24 @@ use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Cell, Example, Isolation, Outcome, Row};
 use splitbrain_reports::read_cost::Role;
 use splitbrain_reports::results::{ClaimVerdict, Counterexample, NemesisEvent, RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::{Asked, OfferedMode};
 
 use super::conditions::{Episode, unmet};
 use super::definition::Scenario;
 use super::isolation;
 use super::plan::{Group, Subject};
 use super::stalled_clock;
-use splitbrain_systems::{Asked, OfferedMode};
-
-use crate::check::RunHistory;
 use crate::check::claim_checker::ClaimChecker;
 use crate::check::claims::context;
-use crate::check::run_options;
 use crate::check::sessions::{clients_moved, is_reportable};
+use crate::check::{RunHistory, run_options};
 use crate::claims::model_of;
 use crate::compare::{example, joint};
 use crate::config::plan::Plan;
 use crate::failure::Result;
 use crate::report::responders;
 use crate::time_scale::{Failover, TimeScale};
-use splitbrain_runner::config::registry::Registry;
 
 /// The models to refute, from the most serious anomaly to the least.
 const CANDIDATES: [Consistency; 3] = [

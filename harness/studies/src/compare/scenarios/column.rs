@@ -3,21 +3,20 @@
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind};
 use splitbrain_reports::comparison::{Outcome, Run};
 use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::history::read_nemesis;
 
 use super::Job;
 use super::cells::{Finished, Observation};
 use super::definition::Scenario;
 use super::plan::Group;
+use crate::assess::names::TRIGGERS_FIRED;
 use crate::check::RunHistory;
 use crate::compare::child_run::ChildRun;
-
-use crate::assess::names::TRIGGERS_FIRED;
 use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
-use splitbrain_runner::config::registry::Registry;
 
 /// One column of the matrix.
 pub(in crate::compare) struct Column {
