@@ -105,6 +105,16 @@ impl<'a> RunHistory<'a> {
         }
     }
 
+    /// A sample whose operations are all on registers.
+    pub(super) fn of_register_sample(operations: Operations) -> Self {
+        let history = operations.to_registers().expect("the sample has only registers");
+        Self {
+            operations,
+            values: Values::Registers(history),
+            ..Self::default()
+        }
+    }
+
     /// Operations that cannot be checked, because they have no values. `texts` describes each, or is empty.
     pub(crate) fn without_values(operations: Operations, texts: Vec<String>) -> Self {
         Self {

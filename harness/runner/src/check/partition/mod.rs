@@ -159,8 +159,7 @@ impl<'a> Parts<'a> {
                 claim.strongest_model = strongest.map(|model| model.name().to_owned());
             }
         }
-        let history = operations.to_registers().expect("the parts have only registers");
-        let mut run = RunHistory::of_registers(history);
+        let mut run = RunHistory::of_register_sample(operations);
         (run.warnings, run.stale_reads, run.omitted) = (warnings, Some(stale), omitted);
         Ok(long::Outcome {
             run,
