@@ -15,6 +15,7 @@
 
 mod api;
 mod cli;
+mod terminal;
 mod test_run;
 
 use std::process::ExitCode;
@@ -27,7 +28,7 @@ pub use test_run::{Finished, Run};
 use splitbrain_runner::config::{options, rerun};
 use splitbrain_runner::{assess, check, config, exit, failure, names, output, report, run, store, utc};
 use splitbrain_studies::{
-    bisect, bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate,
+    bisect, bug_report, campaign, compare, hunt, known_bugs, mutants, repro, serve, shrink, simulate, trials,
 };
 use splitbrain_workloads as workload;
 use splitbrain_workloads::units;
@@ -38,6 +39,7 @@ use splitbrain_workloads::units;
 /// again, so it must always register the same things.
 #[expect(clippy::needless_pass_by_value, reason = "the manual shows this signature")]
 pub fn main(registry: Registry) -> ExitCode {
+    output::set_console(&terminal::Stderr);
     let program = std::env::current_exe().unwrap_or_else(|_| "splitbrain".into());
     rerun::set_program_name(
         program

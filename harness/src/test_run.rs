@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use splitbrain_reports::results::RunResults;
-use splitbrain_studies::{command_of, run_once};
+use splitbrain_studies::trials::{command_of, run_once};
 
 use crate::failure::Failure;
 

@@ -5,9 +5,11 @@ use std::path::Path;
 use thiserror::Error;
 
 use crate::exit::Exit;
+use serde::{Deserialize, Serialize};
 
 /// An error with its exit code. A verdict is a result, not a failure.
-#[derive(Debug, Error)]
+#[derive(Debug, Error, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Failure {
     /// The command line or the configuration is invalid.
     #[error("{0}")]

@@ -26,6 +26,7 @@ pub use protocols::{SimulatedSystem, named, simulated_systems};
 pub use report::anomaly;
 pub use seeds::{Campaign, FailingSeed, Finding, SeedFailure, Watcher, hunt};
 
+use crate::output::Print;
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::config::{catalog, claims, plan, rerun};
 use splitbrain_runner::exit::{self, Exit};
@@ -37,9 +38,9 @@ use splitbrain_workloads::{self as workload, units};
 ///
 /// # Errors
 /// If the options name something unknown, or contradict each other.
-pub fn simulate(options: &SimulateOptions, registry: &Registry) -> Result<Exit> {
+pub fn simulate(options: &SimulateOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if let Some(file) = &options.replay {
-        return minimise::replay(file, options, registry);
+        return minimise::replay(file, options, registry, print);
     }
     let campaign = options.campaign(registry)?;
     // A user who traces or minimizes a seed has chosen it deliberately.
@@ -53,7 +54,7 @@ pub fn simulate(options: &SimulateOptions, registry: &Registry) -> Result<Exit> 
         &report::Progress::new(&options.seeds),
     );
     if options.trace {
-        output::print(finding.trace.as_deref().unwrap_or_default());
+        print(finding.trace.as_deref().unwrap_or_default());
     }
     let caught = finding.caught.as_ref().filter(|_| options.shrink);
     let minimised = caught.and_then(|caught| {
@@ -71,7 +72,7 @@ pub fn simulate(options: &SimulateOptions, registry: &Registry) -> Result<Exit> 
         Some(minimised) => minimised.text(output::width()),
         None => report::text(&campaign, &finding, output::width()),
     };
-    output::print(&text);
+    print(&text);
     Ok(match (&finding.caught, &finding.without_verdict) {
         (Some(caught), _) if campaign.why_no_guarantee(caught.seed).is_some() => Exit::Unknown,
         (Some(_), _) => Exit::Violation,

@@ -13,6 +13,7 @@ use super::seeds::{Campaign, FailingSeed, record_panics};
 use super::timeline::timeline;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::output::Print;
 use crate::output::{self, Table};
 use crate::rerun::quoted;
 use crate::store::RunDirectory;
@@ -132,7 +133,12 @@ fn size_json(scenario: &Scenario) -> Value {
 ///
 /// # Errors
 /// [`Failure::Input`] if there is no such run in the file.
-pub(super) fn replay(file: &Path, options: &SimulateOptions, registry: &Registry) -> Result<Exit> {
+pub(super) fn replay(
+    file: &Path,
+    options: &SimulateOptions,
+    registry: &Registry,
+    print: Print<'_>,
+) -> Result<Exit> {
     let fail = |problem: String| Failure::Input(format!("{}: {problem}", file.display()));
     let text = fs::read_to_string(file).map_err(|error| fail(error.to_string()))?;
     let scenario: Scenario = toml::from_str(&text).map_err(|error| fail(error.to_string()))?;
@@ -147,14 +153,14 @@ pub(super) fn replay(file: &Path, options: &SimulateOptions, registry: &Registry
     let replayer = Replayer::of(&campaign, seed).0;
     replayer.check(&scenario).map_err(fail)?;
     let run_result = replayer.replay(&scenario);
-    output::print(run_result.outcome.trace.as_deref().unwrap_or_default());
+    print(run_result.outcome.trace.as_deref().unwrap_or_default());
     let failure = run_result.failure.as_ref();
     let (verdict, exit) = match failure {
         Ok(Some(_)) => ("violation", Exit::Violation),
         Ok(None) => ("pass", Exit::Pass),
         Err(_) => ("unknown", Exit::Unknown),
     };
-    output::print(&match options.json {
+    print(&match options.json {
         true => {
             let failure = failure.ok().and_then(Option::as_ref);
             let object = json!({

@@ -1,46 +1,38 @@
 //! Reports the result of a campaign, as text and as JSON.
 
 use std::fmt::Write as _;
-use std::io::IsTerminal as _;
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::{Value, json};
 use splitbrain_consensus::sim::{Failure, FaultRecord};
 
 use super::options::Seeds;
 use super::seeds::{Campaign, FailingSeed, Finding, SeedFailure, UncheckedSeed, Watcher};
-use crate::output::{self, Table};
+use crate::output::{self, Live, LiveLine, Table};
 
 /// A progress bar for the seeds, on a terminal.
-pub(super) struct Progress {
-    bar: ProgressBar,
-}
+pub(super) struct Progress(Option<Box<dyn LiveLine>>);
 
 impl Progress {
     pub(super) fn new(seeds: &Seeds) -> Self {
-        let bar = ProgressBar::new(seeds.0.end - seeds.0.start);
-        if !std::io::stderr().is_terminal() {
-            bar.set_draw_target(ProgressDrawTarget::hidden());
-        }
-        let style = ProgressStyle::with_template("{bar:24} {pos}/{len} seeds, {msg}, {eta} left");
-        bar.set_style(style.expect("the template is fixed"));
-        bar.set_message("none failed");
-        Self { bar }
+        let line = output::live_line(Live::Seeds(seeds.0.end - seeds.0.start));
+        line.iter().for_each(|it| it.set_text("none failed".to_owned()));
+        Self(line)
     }
 }
 
 impl Watcher for Progress {
     fn seeds_done(&self, done: u64, failed: u64) {
-        self.bar.set_position(done);
+        let Some(line) = &self.0 else { return };
+        line.set_done(done);
         if failed > 0 {
-            self.bar.set_message(format!("{failed} failed"));
+            line.set_text(format!("{failed} failed"));
         }
     }
 }
 
 impl Drop for Progress {
     fn drop(&mut self) {
-        self.bar.finish_and_clear();
+        self.0.iter().for_each(|it| it.finish());
     }
 }
 

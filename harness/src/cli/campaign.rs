@@ -23,6 +23,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::compaction::Keep;
+use crate::terminal;
 use crate::units::Span;
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
@@ -156,7 +157,7 @@ fn execute_nightly(
             if report.exit(args.reporting.fail_on)? != Exit::Violation {
                 return Ok(interrupted);
             }
-            output::print(&match args.reporting.outputs.json {
+            terminal::print(&match args.reporting.outputs.json {
                 true => report.json(),
                 false => report.text(output::width()),
             });
@@ -181,7 +182,7 @@ fn execute_nightly(
         Ok(_) if args.reporting.outputs.json => {}
         Ok(pages) => pages
             .iter()
-            .for_each(|page| output::print(&format!("\nreport: {}\n", page.display()))),
+            .for_each(|page| terminal::print(&format!("\nreport: {}\n", page.display()))),
         Err(failure) => {
             output::note(&format!("error: {failure}"));
             exit = exit.worst(failure.exit());
@@ -235,7 +236,7 @@ fn plan(args: &PlanArgs, registry: &Registry) -> Result<Exit> {
     }
     let plan = Plan::make(&file, &night, first_seed, registry)?.for_shards(args.shards.get())?;
     let directory = create_night(&args.output, &file, &plan, args.database.as_deref(), registry)?;
-    output::print(&format!(
+    terminal::print(&format!(
         "{}\n{} of {}, nightly run {night}; plan {}\n",
         directory.plan_file().display(),
         output::plural(plan.units.len() as u64, "unit"),
@@ -318,11 +319,11 @@ fn run(args: &RunArgs, registry: &Registry) -> Result<Exit> {
     let exit = report
         .exit(FailOn::Unknown)?
         .worst(interrupted.unwrap_or(Exit::Pass));
-    output::print(&report.text(output::width()));
+    terminal::print(&report.text(output::width()));
     // A failure to render the dashboard does not change the results.
     match dashboard::of_folder(&directory, partition) {
         Ok(page) => {
-            output::print(&format!("\npage: {}\n", page.display()));
+            terminal::print(&format!("\npage: {}\n", page.display()));
             Ok(exit)
         }
         Err(failure) => {
@@ -427,12 +428,12 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
     let directories = directories.collect::<Result<Vec<CampaignDirectory>>>()?;
     // If the merge fails, the empty database stays, because another merge may be using it.
     Nights::create(&args.output)?.merge(&directories)?;
-    output::print(&format!("{}\n", args.output.display()));
+    terminal::print(&format!("{}\n", args.output.display()));
     if let Some(days) = args.expiry.keep_days {
         expire(&args.output, days)?;
     }
     for page in dashboards.write(&args.output)? {
-        output::print(&format!("{}\n", page.display()));
+        terminal::print(&format!("{}\n", page.display()));
     }
     Ok(Exit::Pass)
 }
@@ -468,9 +469,9 @@ fn close(args: &CloseArgs) -> Result<Exit> {
     }
     let (campaign, original) = (args.campaign.as_deref(), args.duplicate_of.as_deref());
     let sentence = crate::campaign::close(&database, campaign, &args.id, original)?;
-    output::print(&output::paragraph(&sentence, 0, output::width()));
+    terminal::print(&output::paragraph(&sentence, 0, output::width()));
     for page in dashboards.write(&database)? {
-        output::print(&format!("report: {}\n", page.display()));
+        terminal::print(&format!("report: {}\n", page.display()));
     }
     Ok(Exit::Pass)
 }

@@ -13,6 +13,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::RunDirectory;
+use crate::terminal;
 
 /// How findings are reported.
 #[derive(Args, Debug)]
@@ -80,16 +81,16 @@ impl Reporting {
         let exit = report.exit(self.fail_on)?;
         write(report, &self.outputs)?;
         if self.outputs.json {
-            output::print(&report.json());
+            terminal::print(&report.json());
         } else {
-            output::print(&report.text(output::width()));
+            terminal::print(&report.text(output::width()));
         }
         let sentence = output::paragraph(&report.gate_sentence(self.fail_on), 0, output::width());
         match self.outputs.json {
             // Otherwise, the verdict and the exit code would contradict each other.
             true if exit != crate::run::exit(report.verdict()) => output::note(sentence.trim_end()),
             true => {}
-            false => output::print(&format!("\n{sentence}")),
+            false => terminal::print(&format!("\n{sentence}")),
         }
         Ok(exit)
     }

@@ -33,6 +33,7 @@ use crate::output;
 use crate::report::responders;
 use crate::store::RunDirectory;
 
+use crate::terminal;
 use crate::workload::Model;
 use splitbrain_runner::config::registry::Registry;
 
@@ -114,7 +115,7 @@ pub(super) fn check(args: &CheckArgs, registry: &Registry) -> Result<Exit> {
                 Ok(checked) => {
                     let report = &checked.report;
                     verdicts.push(Some(report.verdict));
-                    output::print(&if args.json {
+                    terminal::print(&if args.json {
                         json(report)
                     } else {
                         prose(report, args.explain)
@@ -126,7 +127,7 @@ pub(super) fn check(args: &CheckArgs, registry: &Registry) -> Result<Exit> {
                     verdicts.push(None);
                     output::note(&format!("error: {failure}"));
                     if args.json {
-                        output::print(&unreadable(file, &failure));
+                        terminal::print(&unreadable(file, &failure));
                     }
                     failure.exit()
                 }
@@ -144,7 +145,7 @@ pub(super) fn check(args: &CheckArgs, registry: &Registry) -> Result<Exit> {
     }
     match summary(&args.files, &found) {
         Some(summary) if args.json => output::note(&summary),
-        Some(summary) => output::print(&format!("\n{summary}\n")),
+        Some(summary) => terminal::print(&format!("\n{summary}\n")),
         None => {}
     }
     Ok(worst)

@@ -7,7 +7,7 @@ use clap::Args;
 use crate::config::compose;
 use crate::exit::Exit;
 use crate::failure::Result;
-use crate::output;
+use crate::terminal;
 
 /// The arguments of `compose`.
 #[derive(Args, Debug)]
@@ -22,7 +22,7 @@ pub(super) struct ComposeArgs {
 
 /// Prints the system file that a compose file stands for.
 pub(super) fn show(args: &ComposeArgs) -> Result<Exit> {
-    output::print(&match args.json {
+    terminal::print(&match args.json {
         true => format!("{}\n", compose::project(&args.file)?.model),
         false => {
             let mut spec = compose::spec(&args.file)?;

@@ -11,6 +11,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
 use crate::output;
+use crate::terminal;
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::TestedSystem;
 
@@ -82,9 +83,10 @@ pub(super) fn doctor(args: DoctorArgs, registry: &Registry) -> Result<ExitCode> 
 
         return match args.controls {
             true => {
-                splitbrain_studies::controls::run_controls(&options, args.json, registry).map(ExitCode::from)
+                splitbrain_studies::controls::run_controls(&options, args.json, registry, &terminal::print)
+                    .map(ExitCode::from)
             }
-            false => crate::run::diagnosis::doctor(&options, args.json, registry),
+            false => crate::run::diagnosis::doctor(&options, args.json, registry, &terminal::print),
         };
     }
     let probe = sandbox::probe().map_err(|error| Failure::host(error.to_string()))?;
@@ -105,7 +107,7 @@ pub(super) fn doctor(args: DoctorArgs, registry: &Registry) -> Result<ExitCode> 
             .and_then(|it| super::packages::translate(it, splitbrain_systems::is_in_path));
         check.mend = fix.or(check.mend.take());
     }
-    output::print(&if args.json {
+    terminal::print(&if args.json {
         serde_json::to_string(&findings).expect("findings are plain data") + "\n"
     } else {
         text(&findings)

@@ -13,6 +13,7 @@ use crate::output;
 use crate::rerun::quoted;
 use crate::store::ComparisonDirectory;
 use crate::store::compaction::{self, Keep};
+use crate::terminal;
 use crate::units::Span;
 
 /// The arguments of `gc`.
@@ -33,7 +34,7 @@ pub(super) struct GcArgs {
 pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
     if let Some(age) = args.images {
         let (count, bytes) = splitbrain_runner::fetch::image::collect(age.0)?;
-        output::print(&format!(
+        terminal::print(&format!(
             "{} removed, {:.1} MB freed\n",
             output::plural(count, "image"),
             bytes as f64 / 1e6
@@ -67,7 +68,7 @@ pub(super) fn gc(args: &GcArgs) -> Result<Exit> {
             exit = exit.worst(failure.exit());
         }
     }
-    output::print(&format!(
+    terminal::print(&format!(
         "{} compacted, {:.1} MB freed; `splitbrain report RUN` regenerates a run's report\n",
         output::plural(shrunk.runs.len() as u64, "run"),
         shrunk.bytes as f64 / 1e6

@@ -10,6 +10,7 @@ use splitbrain_systems::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, SystemSpec};
 use super::init_campaign;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::terminal;
 use crate::{names, output};
 use splitbrain_runner::config::registry::Registry;
 
@@ -47,7 +48,7 @@ pub(super) fn init(args: &InitArgs, registry: &Registry) -> Result<Exit> {
         // A system of the catalog takes precedence over the template of its driver.
         let mut templates = STARTERS.to_vec();
         templates.retain(|(name, _)| CATALOG.iter().all(|(system, _)| system != name));
-        output::print(&format!(
+        terminal::print(&format!(
             "Systems of the catalog:\n{}Templates:\n{}\n{EXAMPLES}\n",
             list(CATALOG),
             list(&templates)
@@ -90,7 +91,7 @@ pub(super) fn init(args: &InitArgs, registry: &Registry) -> Result<Exit> {
     let schema = (file.with_file_name(SCHEMA_FILE), SCHEMA);
     for (path, text) in files.iter().chain([&schema]).filter(|(path, _)| !path.exists()) {
         create(path, text).map_err(|error| Failure::not_writable(path, &error))?;
-        output::print(&format!("wrote {}\n", path.display()));
+        terminal::print(&format!("wrote {}\n", path.display()));
     }
     let file = file.to_string_lossy();
     let file = shlex::try_quote(&file).unwrap_or_default();
@@ -98,7 +99,7 @@ pub(super) fn init(args: &InitArgs, registry: &Registry) -> Result<Exit> {
         true => " --allow-external",
         false => "",
     };
-    output::print(&format!(
+    terminal::print(&format!(
         "\nEdit the file, and then check it:\n  splitbrain doctor {file}{consent}\n"
     ));
     Ok(Exit::Pass)

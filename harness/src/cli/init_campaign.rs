@@ -6,7 +6,8 @@ use super::init::create;
 use crate::campaign::file::{CampaignFile, names_system};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::{output, rerun};
+use crate::rerun;
+use crate::terminal;
 use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `init` that select this module.
@@ -67,7 +68,7 @@ pub(super) fn init(
         CampaignFile::open(Path::new(&subject), None, registry)?;
         for (name, text) in ACTION.into_iter().filter(|(name, _)| !Path::new(name).exists()) {
             create(Path::new(name), text).map_err(|error| Failure::not_writable(Path::new(name), &error))?;
-            output::print(&format!("wrote {name}\n"));
+            terminal::print(&format!("wrote {name}\n"));
         }
         // A JSON string is also a YAML string.
         let text = WORKFLOW_TEXT.replace(
@@ -89,6 +90,6 @@ pub(super) fn init(
         )
     };
     create(&path, &text).map_err(|error| Failure::not_writable(&path, &error))?;
-    output::print(&format!("wrote {}\n\n{next}\n", path.display()));
+    terminal::print(&format!("wrote {}\n\n{next}\n", path.display()));
     Ok(Exit::Pass)
 }

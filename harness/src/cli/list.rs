@@ -8,6 +8,7 @@ use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
 use splitbrain_systems::{MutantInfo, Venue};
 
 use crate::output::{self, Table};
+use crate::terminal;
 use crate::workload::Workload;
 use crate::workload::ops::OWN_RULE;
 use splitbrain_runner::config::registry::Registry;
@@ -57,7 +58,7 @@ struct Listing {
 
 /// Prints the requested list, or an overview of the lists.
 pub(super) fn list(args: &ListArgs, registry: &Registry) {
-    output::print(&match (args.what, args.json) {
+    terminal::print(&match (args.what, args.json) {
         (Some(what), true) => what.listing(registry).json(),
         (Some(what), false) => what.listing(registry).table(),
         (None, true) => overview(usize::MAX, registry).json(),

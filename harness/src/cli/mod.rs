@@ -28,6 +28,7 @@ mod packages;
 mod reference;
 mod report;
 mod serve;
+mod trial;
 mod unpack;
 mod visualise;
 mod witness;
@@ -50,9 +51,12 @@ use crate::hunt::{self, HuntOptions};
 use crate::known_bugs::{self, KnownBugsOptions};
 use crate::mutants::{self, MutantsOptions};
 use crate::options::Options;
+use crate::output::Console as _;
 use crate::repro::{self, ReproOptions};
 use crate::shrink::{self, ShrinkOptions};
 use crate::simulate::{self, SimulateOptions};
+use crate::terminal::{self, print};
+use crate::trials;
 use crate::{config, output, run};
 use splitbrain_runner::config::registry::Registry;
 
@@ -218,7 +222,15 @@ enum Command {
     Supervise { dir: PathBuf },
     /// Continue a run on its virtual clock
     #[command(hide = true)]
-    Resume { handover: String, dir: PathBuf },
+    Resume {
+        #[arg(long)]
+        trial: bool,
+        handover: String,
+        dir: PathBuf,
+    },
+    /// Execute a command for a parent process, with the options on standard input
+    #[command(hide = true)]
+    Trial { kind: trials::Kind },
 }
 
 /// The arguments of `hunt`.
@@ -290,7 +302,7 @@ pub(crate) fn main(registry: &Registry) -> ExitCode {
         Err(mut error) => {
             if error.use_stderr() {
                 maelstrom::advise_on_unknown_option(&mut error);
-                output::note_styled(error.render().ansi().to_string().trim_end());
+                terminal::Stderr.note(error.render().ansi().to_string().trim_end());
                 return Exit::Usage.into();
             }
             // If stdout is closed, the error cannot be reported.
@@ -298,6 +310,10 @@ pub(crate) fn main(registry: &Registry) -> ExitCode {
             return Exit::Pass.into();
         }
     };
+    let is_trial = matches!(
+        cli.command,
+        Command::Trial { .. } | Command::Resume { trial: true, .. }
+    );
     match dispatch(cli.command, registry) {
         Ok(code) => code,
         Err(mut failure) => {
@@ -305,6 +321,9 @@ pub(crate) fn main(registry: &Registry) -> ExitCode {
                 && let Some(translated) = packages::translate(fix, splitbrain_systems::is_in_path)
             {
                 *fix = translated;
+            }
+            if is_trial {
+                print(&trials::failure_line(&failure));
             }
             output::note(&format!("error: {failure}"));
             if let Some(note) = hints::foreign_options(&failure.to_string(), std::env::args_os().skip(1)) {
@@ -341,35 +360,36 @@ fn parse_check() -> Option<Cli> {
 fn dispatch(command: Command, registry: &Registry) -> Result<ExitCode> {
     match command {
         Command::Run(args) => run_command(*args, registry),
-        Command::Hunt(args) => hunt::hunt(&args.options(), registry).map(ExitCode::from),
-        Command::Compare(args) => compare::run_comparison(&args, registry).map(ExitCode::from),
+        Command::Hunt(args) => hunt::hunt(&args.options(), registry, &print).map(ExitCode::from),
+        Command::Compare(args) => compare::run_comparison(&args, registry, &print).map(ExitCode::from),
         Command::Campaign(command) => campaign::campaign(&command, registry).map(ExitCode::from),
         Command::Check(args) => check::check(&args, registry).map(ExitCode::from),
         Command::Export(args) => export::export(&args).map(ExitCode::from),
-        Command::Repro(options) => repro::repro(&options, registry).map(ExitCode::from),
-        Command::Shrink(options) => shrink::shrink(&options, registry).map(ExitCode::from),
-        Command::Bisect(options) => bisect::bisect(&options, registry).map(ExitCode::from),
+        Command::Repro(options) => repro::repro(&options, registry, &print).map(ExitCode::from),
+        Command::Shrink(options) => shrink::shrink(&options, registry, &print).map(ExitCode::from),
+        Command::Bisect(options) => bisect::bisect(&options, registry, &print).map(ExitCode::from),
         Command::Report(args) => report::report(&args, registry).map(ExitCode::from),
         Command::Logs(args) => logs::logs(&args, registry).map(ExitCode::from),
         Command::Serve(args) => serve::serve(&args).map(ExitCode::from),
         Command::Gc(args) => gc::gc(&args).map(ExitCode::from),
         Command::Heal { run, allow_external } => {
-            splitbrain_runner::heal(&run, allow_external, registry).map(ExitCode::from)
+            splitbrain_runner::heal(&run, allow_external, registry, &print).map(ExitCode::from)
         }
-        Command::Simulate(args) => simulate::simulate(&args.options(), registry).map(ExitCode::from),
-        Command::KnownBugs(options) => known_bugs::known_bugs(&options, registry).map(ExitCode::from),
-        Command::Mutants(options) => mutants::mutants(&options, registry).map(ExitCode::from),
+        Command::Simulate(args) => simulate::simulate(&args.options(), registry, &print).map(ExitCode::from),
+        Command::KnownBugs(options) => known_bugs::known_bugs(&options, registry, &print).map(ExitCode::from),
+        Command::Mutants(options) => mutants::mutants(&options, registry, &print).map(ExitCode::from),
         Command::Init(args) => init::init(&args, registry).map(ExitCode::from),
         Command::Compose(args) => compose::show(&args).map(ExitCode::from),
         Command::Doctor(args) => doctor::doctor(args, registry),
         Command::Supervise { dir } => Ok(splitbrain_runner::supervise(&dir)),
-        Command::Resume { handover, dir } => run::resume(&handover, &dir, registry).map(ExitCode::from),
+        Command::Trial { kind } => trial::execute(kind, registry),
+        Command::Resume { handover, dir, .. } => run::resume(&handover, &dir, registry).map(ExitCode::from),
         Command::List(args) => {
             list::list(&args, registry);
             Ok(Exit::Pass.into())
         }
         Command::Completions { shell } => {
-            output::print(&complete::script(shell)?);
+            print(&complete::script(shell)?);
             Ok(Exit::Pass.into())
         }
         Command::Man { folder: None } => manual().map(ExitCode::from),
@@ -406,7 +426,12 @@ fn run_command(args: RunArgs, registry: &Registry) -> Result<ExitCode> {
         options = options.or(Options::from_file(path)?);
     }
     let test = config::configure(options, registry)?;
-    run::run(&test, args.json, args.junit.as_deref())
+    let destination = run::Destination {
+        print: &print,
+        format: run::Format::of_flag(args.json),
+        junit: args.junit.as_deref(),
+    };
+    run::run(&test, destination)
 }
 
 /// Prints the man pages of the program and of each of its commands.
@@ -422,7 +447,7 @@ fn manual() -> Result<Exit> {
         let rendered = clap_mangen::Man::new(command).render(&mut text);
         rendered.map_err(|error| Failure::host(format!("cannot generate the man pages: {error}")))?;
     }
-    output::print(&String::from_utf8_lossy(&text));
+    print(&String::from_utf8_lossy(&text));
     Ok(Exit::Pass)
 }
 

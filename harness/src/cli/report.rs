@@ -15,6 +15,7 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
+use crate::terminal;
 use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `report`.
@@ -31,7 +32,7 @@ pub(super) struct ReportArgs {
 pub(super) fn report(args: &ReportArgs, registry: &Registry) -> Result<Exit> {
     if args.bug {
         let run = RunDirectory::open(&args.run)?;
-        output::print(&format!("{}\n", bug_report::write(&run, registry)?.display()));
+        terminal::print(&format!("{}\n", bug_report::write(&run, registry)?.display()));
         // Scripts read the standard output as one path.
         output::note(&format!(
             "note: attach {}",
@@ -41,23 +42,23 @@ pub(super) fn report(args: &ReportArgs, registry: &Registry) -> Result<Exit> {
     }
     if let Some(directory) = ComparisonDirectory::open(&args.run) {
         compare::redraw(&directory)?;
-        output::print(&format!("{}\n", directory.page().display()));
+        terminal::print(&format!("{}\n", directory.page().display()));
         return Ok(Exit::Pass);
     }
     if is_sqlite_database(&args.run) {
         for page in dashboard::Dashboards::default().write(&args.run)? {
-            output::print(&format!("{}\n", page.display()));
+            terminal::print(&format!("{}\n", page.display()));
         }
         return Ok(Exit::Pass);
     }
     if let Ok(directory) = CampaignDirectory::open(&args.run) {
         let page = dashboard::draw_again(&directory)?;
-        output::print(&format!("{}\n", page.display()));
+        terminal::print(&format!("{}\n", page.display()));
         return Ok(Exit::Pass);
     }
     let directory = RunDirectory::open(&args.run)?;
     stored::report(&directory, registry)?;
-    output::print(&format!("{}\n", directory.report().display()));
+    terminal::print(&format!("{}\n", directory.report().display()));
     Ok(Exit::Pass)
 }
 

@@ -7,6 +7,7 @@ use clap::Args;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::serve;
+use crate::terminal;
 
 /// The arguments of `serve`.
 #[derive(Args, Debug)]
@@ -28,5 +29,5 @@ pub(super) struct ServeArgs {
 
 /// Serves the store until Ctrl-C.
 pub(super) fn serve(args: &ServeArgs) -> Result<Exit> {
-    serve::serve(args.store.clone(), args.port)
+    serve::serve(args.store.clone(), args.port, &terminal::print)
 }

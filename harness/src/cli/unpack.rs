@@ -10,7 +10,7 @@ use clap::Args;
 use super::manual::FILES;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::output;
+use crate::terminal;
 
 /// The arguments of `unpack`.
 #[derive(Args, Debug)]
@@ -47,6 +47,6 @@ pub(super) fn unpack(args: &UnpackArgs) -> Result<Exit> {
             Failure::host(format!("cannot write {}: {error}", path.display()))
         })?;
     }
-    output::print(&format!("Start with {}\n", folder.join("README.md").display()));
+    terminal::print(&format!("Start with {}\n", folder.join("README.md").display()));
     Ok(Exit::Pass)
 }

@@ -29,6 +29,7 @@ use super::witness_levels::LevelWitness;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::terminal;
 
 /// The options of `check` about witnesses.
 #[derive(Args, Clone, Debug, Default)]
@@ -286,7 +287,7 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
         reason: reason + &caveats(&read),
         warnings,
     };
-    output::print(&if args.is_json() {
+    terminal::print(&if args.is_json() {
         serde_json::to_string(&report).expect("a report is plain data") + "\n"
     } else {
         prose(&report)

@@ -11,12 +11,13 @@ use crate::assess::names::CONTROL_APPLIED;
 use crate::config::control::{self, Control};
 use crate::config::plan::Plan;
 use crate::config::{self, SUITE};
-use crate::executor::{Stored, retention, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::options::Options;
+use crate::output::Print;
 use crate::output::{self, paragraph};
 use crate::run::diagnosis;
+use crate::trials::{Stored, retention, run_alone};
 use crate::workload::{Model, Weights};
 use splitbrain_runner::config::registry::Registry;
 
@@ -55,7 +56,7 @@ struct Finding {
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn run_controls(options: &Options, json: bool, registry: &Registry) -> Result<Exit> {
+pub fn run_controls(options: &Options, json: bool, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     let system = registry.system(options.system.as_deref().unwrap_or_default())?;
     if config::external::spec(&system).is_some() {
         let reason = "it replaces the data of every node, and keeps them all down";
@@ -68,7 +69,7 @@ pub fn run_controls(options: &Options, json: bool, registry: &Registry) -> Resul
         for control in [Control::Rollback, Control::Outage] {
             let finding = apply(control, &test, options, &store, &baseline, registry)?;
             if !json {
-                output::print(&finding.text(output::width()));
+                print(&finding.text(output::width()));
             }
             findings.push(finding);
         }
@@ -89,7 +90,7 @@ pub fn run_controls(options: &Options, json: bool, registry: &Registry) -> Resul
         // Nothing else is in it, and it is temporary anyway.
         retention::remove(&store);
     }
-    output::print(&match json {
+    print(&match json {
         true => format!(
             "{}\n",
             serde_json::json!({"ok": exit == Exit::Pass, "controls": findings})
@@ -126,12 +127,12 @@ fn execute(
         ..options.clone()
     };
     let resolved = config::configure(options, registry)?;
-    let mut command = test_command(&Options {
+    let options = Options {
         read_mode: Vec::new(),
         ..resolved.options.clone()
-    })?;
+    };
     let run = control.map_or("baseline".to_owned(), |control| format!("{control} control"));
-    run_alone(&mut command, &format!("the {run} of {}", workload(test)))
+    run_alone(&options, &format!("the {run} of {}", workload(test)))
 }
 
 fn apply(

@@ -17,7 +17,7 @@
 //! | [`bug_report`] | describes a violation for the maintainers of the system |
 //! | [`serve`] | serves the store to a local browser |
 //!
-//! All of them start their runs through `executor`, and combine their results in `merged`. `campaign` imports `hunt`, which imports `shrink`.
+//! All of them start their runs through [`trials`], and combine their results in `merged`. `campaign` imports `hunt`, which imports `shrink`.
 
 pub mod bisect;
 mod blame;
@@ -27,7 +27,6 @@ mod calibrate;
 pub mod campaign;
 pub mod compare;
 pub mod controls;
-mod executor;
 pub mod hunt;
 pub mod known_bugs;
 mod merged;
@@ -37,9 +36,8 @@ pub mod repro;
 mod samples;
 pub mod serve;
 pub mod shrink;
+pub mod trials;
 
-pub use executor::child::{Stored, command_of};
-pub use executor::run_once;
 pub use splitbrain_simulator as simulate;
 
 use splitbrain_runner::config::{catalog, claims, options, rerun, schedule_file, time_scale};

@@ -18,16 +18,17 @@ use crate::assess::stored;
 use crate::config;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
-use crate::executor::retention::results_in;
-use crate::executor::{Stored, run_alone, test_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::merged::Merged;
 use crate::output;
+use crate::output::Print;
 use crate::run;
 use crate::schedule_file;
 use crate::shrink::{has_same_error, is_reproduced};
 use crate::store::RunDirectory;
+use crate::trials::retention::results_in;
+use crate::trials::{Stored, run_alone};
 use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_runner::config::registry::Registry;
 
@@ -117,7 +118,7 @@ struct Found {
 ///
 /// # Errors
 /// If it is no run, or cannot be run here.
-pub fn repro(options: &ReproOptions, registry: &Registry) -> Result<Exit> {
+pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if options.times == 0 {
         return Err(Failure::Usage("--runs must be at least 1".to_owned()));
     }
@@ -154,7 +155,7 @@ pub fn repro(options: &ReproOptions, registry: &Registry) -> Result<Exit> {
     for number in 1..=options.times {
         let Stored {
             results, directory, ..
-        } = run_alone(&mut test_command(&again)?, "the run")?;
+        } = run_alone(&again, "the run")?;
         merged.add(&results, &directory);
         exit = exit.worst(run::exit(results.verdict));
         match results.verdict {
@@ -191,7 +192,7 @@ pub fn repro(options: &ReproOptions, registry: &Registry) -> Result<Exit> {
         output::note(output::paragraph(&said, 0, output::width()).trim_end());
     }
     found.assessment = merged.assessment();
-    output::print(&match options.json {
+    print(&match options.json {
         true => serde_json::to_string(&found).expect("counts are plain data") + "\n",
         false => unexpected(&found.assessment, &was) + &text(&found),
     });

@@ -30,7 +30,8 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Like [`printable`], but the color codes of this program's verdicts remain.
-pub(super) fn for_terminal(text: &str) -> String {
+#[must_use]
+pub fn for_terminal(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('\x1b') {

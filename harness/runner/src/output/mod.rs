@@ -1,8 +1,9 @@
-//! Terminal output: data on stdout, progress on stderr.
+//! Formats text for a terminal. Only the CLI writes to one: it receives results through [`Print`], and progress through a [`Console`].
 
 mod assertions;
 mod assessment;
 mod cause;
+mod console;
 mod escape;
 mod normalize;
 mod prose;
@@ -11,15 +12,15 @@ pub(crate) mod summary;
 mod table;
 mod wrap;
 
-use std::collections::BTreeSet;
-use std::io::{self, IsTerminal, Write as _};
+use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
-use std::sync::{Mutex, PoisonError};
 
-use splitbrain_drivers::secrets::redact;
+pub use splitbrain_drivers::secrets::redact;
 
 pub use assessment::{findings, limits};
 pub use cause::events;
+pub use console::{Console, Live, LiveLine, Print, live_line, note, note_once, set_console};
+pub use escape::for_terminal;
 pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use normalize::normalized;
@@ -31,7 +32,6 @@ pub(crate) use summary::summarize;
 pub use table::Table;
 pub use wrap::{paragraph, shortened, wrap};
 
-use crate::exit::Exit;
 use crate::failure::FIX_PREFIX;
 use wrap::visible_width;
 
@@ -42,44 +42,10 @@ const WIDTH_UNLIMITED: usize = u16::MAX as usize;
 /// Longer lines are hard to read, even in a wide terminal.
 const WIDTH_MAX: usize = 120;
 
-/// Writes text to stdout, with control characters escaped, and without colors if they are disabled. A broken
-/// pipe, as after `head`, is ignored. Any other error ends the program, because its result would otherwise be
-/// lost silently.
-pub fn print(text: &str) {
-    let text = escape::for_terminal(text);
-    let mut out = anstream::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            note(&format!("error: the result cannot be written: {error}"));
-            std::process::exit(Exit::Host.code().into());
-        }
-        _ => {}
-    }
-}
-
-/// Writes a note to stderr, wrapped by the same rules as stdout ([`width`]). It is not wrapped in a pipe or a
-/// file, so that `grep` finds complete lines.
-pub fn note(text: &str) {
-    note_styled(&escape::for_terminal(text));
-}
-
-/// Like [`note`], for text whose escape sequences all come from this program.
-pub fn note_styled(text: &str) {
-    let width = width_of(&io::stderr());
-    let mut out = anstream::stderr().lock();
-    let _ = writeln!(out, "{}", fitted(&redact(text), width));
-}
-
-/// Like [`note`], but prints each distinct text only once.
-pub fn note_once(text: &str) {
-    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let is_new = PRINTED
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(text.to_owned());
-    if is_new {
-        note(text);
-    }
+/// A note as stderr shows it: without secrets, and wrapped by the same rules as stdout ([`width`]).
+#[must_use]
+pub fn for_stderr(text: &str) -> String {
+    fitted(&redact(text), width_of(&io::stderr()))
 }
 
 /// Wraps each line to `width` columns. A fix is not wrapped, so that its command can be copied.

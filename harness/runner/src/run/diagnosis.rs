@@ -29,6 +29,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
 use crate::load::response::interpret;
 use crate::load::{NodeSession, SessionSetup};
+use crate::output::Print;
 use crate::recording::{self, Journal, Symptoms};
 use crate::store::{RunDirectory, secrets};
 use crate::workload::{Thread, Workload};
@@ -85,24 +86,24 @@ pub fn workload_tests(options: &Options, store: &Path, registry: &Registry) -> R
 ///
 /// # Errors
 /// If the options are invalid, or the host does not allow a run.
-pub fn doctor(options: &Options, json: bool, registry: &Registry) -> Result<ExitCode> {
+pub fn doctor(options: &Options, json: bool, registry: &Registry, print: Print<'_>) -> Result<ExitCode> {
     let store = std::env::temp_dir().join(format!("splitbrain-doctor-{}", config::draw_seed()));
     let tests = workload_tests(options, &store, registry)?;
     preflight(&tests[0])?;
     let tests: Vec<Plan> = tests.iter().map(Plan::with_program).collect::<Result<_>>()?;
     if !Kind::of(&tests[0]).is_sandboxed {
-        return inside(&tests, json).map(ExitCode::from);
+        return inside(&tests, json, print).map(ExitCode::from);
     }
     match enter_sandbox(&tests[0], &used(&tests[0])?).map_err(|error| no_sandbox(&error))? {
         Entered::Finished(code) => Ok(code),
-        Entered::Inside => inside(&tests, json).map(ExitCode::from),
+        Entered::Inside => inside(&tests, json, print).map(ExitCode::from),
     }
 }
 
 /// The exchanges under one heading.
 type Section = (String, Vec<Exchange>);
 
-fn inside(tests: &[Plan], json: bool) -> Result<Exit> {
+fn inside(tests: &[Plan], json: bool, print: Print<'_>) -> Result<Exit> {
     let plan = &tests[0];
     let directory = RunDirectory::create(&plan.store, &plan.name, "doctor", plan.seed, &plan.all_nodes())?;
     let runtime = runtime::Builder::new_multi_thread()
@@ -157,19 +158,19 @@ fn inside(tests: &[Plan], json: bool) -> Result<Exit> {
             })
         });
         let exchanges: Vec<_> = exchanges.collect();
-        output::print(&format!(
+        print(&format!(
             "{}\n",
             json!({"system": plan.system, "ok": is_healthy, "logs": logs, "checks": exchanges})
         ));
     } else {
-        output::print(&render(&sections, output::width()));
+        print(&render(&sections, output::width()));
         let system = plan.spec().reference();
         let system = shlex::try_quote(&system).unwrap_or_default();
         let next = match config::external::suggested_faults(plan) {
             Some(faults) => format!("inject faults:\n  splitbrain run {system}{faults}"),
             None => format!("search for bugs:\n  splitbrain hunt {system}"),
         };
-        output::print(&match logs {
+        print(&match logs {
             Some(logs) => format!(
                 "✗ Correct the problems above. The logs of the nodes are in\n  {}\n",
                 logs.join("nodes").display()

@@ -50,6 +50,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::output;
+use crate::output::Print;
 use crate::recording::{Event, Journal};
 use crate::report::junit::Junit;
 use crate::store::limits::Limits;
@@ -69,12 +70,41 @@ const PROXY_VARIABLES: [&str; 6] = [
     "no_proxy",
 ];
 
-/// Carries out `plan` and prints its results: as a summary, or as one line of JSON. Writes them to the file `junit` as well,
-/// if there is one. Must be called before the program has started a thread.
+/// How the results of a run are reported.
+#[derive(Clone, Copy)]
+pub struct Destination<'a> {
+    /// Receives the results.
+    pub print: Print<'a>,
+    /// Their format.
+    pub format: Format,
+    /// A file that gets them as JUnit XML too.
+    pub junit: Option<&'a Path>,
+}
+
+/// The format of a run's results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// A summary for people.
+    Text,
+    /// One line of JSON.
+    Json,
+    /// The same for a parent process, which also expects an error as JSON.
+    Trial,
+}
+
+impl Format {
+    /// The format that the flag `--json` selects.
+    #[must_use]
+    pub fn of_flag(json: bool) -> Self {
+        if json { Self::Json } else { Self::Text }
+    }
+}
+
+/// Executes `plan`, and reports its results. Must be called before the program has started a thread.
 ///
 /// # Errors
 /// [`Failure::Host`] if the host does not allow a run.
-pub fn run(plan: &Plan, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
+pub fn run(plan: &Plan, destination: Destination<'_>) -> Result<ExitCode> {
     preflight(plan)?;
     let plan = &plan.with_program()?;
     let mut paths = used(plan)?;
@@ -83,9 +113,9 @@ pub fn run(plan: &Plan, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
         paths.extend(used(&upgraded)?);
     }
     output::note(&format!("seed {}", plan.seed));
-    let junit = junit.map(Junit::open).transpose()?;
+    let junit = destination.junit.map(Junit::open).transpose()?;
     let reporting = Reporting {
-        json,
+        destination,
         is_verbose: plan.options.verbose,
         junit: junit.as_ref(),
         faster_run: None,
@@ -99,7 +129,7 @@ pub fn run(plan: &Plan, json: bool, junit: Option<&Path>) -> Result<ExitCode> {
 /// Where the results of a run go, besides its directory.
 #[derive(Clone, Copy)]
 struct Reporting<'a> {
-    json: bool,
+    destination: Destination<'a>,
     is_verbose: bool,
     junit: Option<&'a Junit<'a>>,
     faster_run: Option<&'a FasterRun>,
@@ -109,7 +139,7 @@ impl Reporting<'_> {
     /// Prints the results. Returns the exit code of a failure to write the JUnit report, or of a pass.
     fn report(self, results: &RunResults, directory: &RunDirectory) -> Exit {
         let written = self.junit.map_or(Ok(()), |junit| junit.write(results));
-        if self.json {
+        if self.destination.format != Format::Text {
             let printed = Printed {
                 results,
                 directory: directory.path(),
@@ -117,11 +147,11 @@ impl Reporting<'_> {
                 faster_run: self.faster_run,
             };
             let line = serde_json::to_string(&printed).expect("results are plain data");
-            output::print(&format!("{line}\n"));
+            (self.destination.print)(&format!("{line}\n"));
         } else {
             let cause = crate::report::cause::stored(directory);
             let has_statistics = self.is_verbose || results.verdict != RunVerdict::Pass;
-            output::print(&output::summarize(
+            (self.destination.print)(&output::summarize(
                 results,
                 &cause,
                 directory.path(),

@@ -1,13 +1,11 @@
 //! What is seen of a run while it runs: one live line on a terminal, a line every few seconds elsewhere.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
-
-use indicatif::{ProgressBar, ProgressStyle};
 
 use splitbrain_clock::real;
 
 use crate::output;
+use crate::output::{Live, LiveLine};
 
 /// How often a line is written where there is no terminal.
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
@@ -42,7 +40,7 @@ pub struct Snapshot {
 
 /// Shows snapshots.
 pub struct Progress {
-    bar: Option<ProgressBar>,
+    bar: Option<Box<dyn LiveLine>>,
     /// When the next plain line is due, since load began.
     next_line: Duration,
 }
@@ -51,12 +49,8 @@ impl Progress {
     /// A live line if stderr is a terminal, else plain lines.
     #[must_use]
     pub fn start() -> Self {
-        let bar = std::io::stderr().is_terminal().then(|| {
-            let style = ProgressStyle::with_template("{spinner} {wide_msg}");
-            ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
-        });
         Self {
-            bar,
+            bar: output::live_line(Live::Run),
             next_line: real(PLAIN_INTERVAL),
         }
     }
@@ -66,8 +60,7 @@ impl Progress {
         if let Some(bar) = &self.bar {
             let columns = terminal_size::terminal_size_of(std::io::stderr());
             let columns = columns.map_or(usize::MAX, |(width, _)| usize::from(width.0));
-            bar.set_message(line(snapshot, columns.saturating_sub(SPINNER_COLUMNS)));
-            bar.tick();
+            bar.set_text(line(snapshot, columns.saturating_sub(SPINNER_COLUMNS)));
         } else if snapshot.elapsed >= self.next_line {
             self.next_line = snapshot.elapsed + real(PLAIN_INTERVAL);
             output::note(&line(snapshot, output::width()));
@@ -78,8 +71,7 @@ impl Progress {
     pub fn phase(&mut self, phase: &str) {
         match &self.bar {
             Some(bar) => {
-                bar.set_message(output::printable(&output::shortened(phase)));
-                bar.tick();
+                bar.set_text(output::printable(&output::shortened(phase)));
             }
             None => output::note(phase),
         }
@@ -88,7 +80,7 @@ impl Progress {
     /// Takes the live line away.
     pub fn finish(&self) {
         if let Some(bar) = &self.bar {
-            bar.finish_and_clear();
+            bar.finish();
         }
     }
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::sandbox::Entered;
 use splitbrain_reports::results::RunVerdict;
 
-use super::{Reporting, create_directory, enter_sandbox, inside, no_sandbox};
+use super::{Format, Reporting, create_directory, enter_sandbox, inside, no_sandbox};
 use crate::assess::acceleration::{Acceleration, FasterRun};
 use crate::cluster::clocks::CLOCKS;
 use crate::config::Speed;
@@ -68,7 +68,7 @@ pub(super) fn run(plan: &Plan, used: &[PathBuf], reporting: Reporting<'_>) -> Re
         let directory = create_directory(&plan)?;
         let code = match enter_sandbox(&plan, used).map_err(|error| no_sandbox(&error))? {
             Entered::Finished(code) => code,
-            Entered::Inside => return Err(hand_over(&plan, &directory, faster_run.clone())),
+            Entered::Inside => return Err(hand_over(&plan, &directory, reporting)),
         };
         // Without results, the run has printed its error or was stopped by a second signal.
         let Ok(results) = redraw::read_results(&directory) else {
@@ -106,11 +106,11 @@ pub(super) fn run(plan: &Plan, used: &[PathBuf], reporting: Reporting<'_>) -> Re
 }
 
 /// Executes this program again, on the virtual clock. It returns only on failure.
-fn hand_over(plan: &Plan, directory: &RunDirectory, faster_run: Option<FasterRun>) -> Failure {
+fn hand_over(plan: &Plan, directory: &RunDirectory, reporting: Reporting<'_>) -> Failure {
     let handover = serde_json::to_string(&Handover {
         shown_logs: plan.options.shown_logs,
         images: image::resolved(),
-        faster_run,
+        faster_run: reporting.faster_run.cloned(),
     })
     .expect("it is plain data");
     let secrets = serde_json::to_vec(plan.secrets()).expect("they are plain data");
@@ -119,7 +119,9 @@ fn hand_over(plan: &Plan, directory: &RunDirectory, faster_run: Option<FasterRun
     }
     let mut command = Command::new("/proc/self/exe");
     command.arg0(std::env::args_os().next().unwrap_or_default());
-    command.args(["resume", "--", &handover]).arg(directory.path());
+    let is_trial = reporting.destination.format == Format::Trial;
+    command.arg("resume").args(is_trial.then_some("--trial"));
+    command.args(["--", &handover]).arg(directory.path());
     let error = splitbrain_clock::exec(command, Path::new(CLOCKS), plan.speed.factor());
     Failure::Host {
         problem: format!("virtual clocks are unavailable: {error}"),

@@ -3,8 +3,7 @@
 mod args;
 mod system_file;
 
-use std::os::unix::process::CommandExt as _;
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use clap::Subcommand;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -14,12 +13,12 @@ use splitbrain_node::maelstrom::MaelstromArgs;
 use super::serve::{ServeArgs, serve};
 use crate::config::plan::node_names;
 use crate::config::{self};
-use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
 use crate::units::{Span, SpanRange};
 use crate::workload::Weights;
 use crate::{output, run};
+use crate::{terminal, trials};
 use args::TestArgs;
 use splitbrain_runner::config::registry::Registry;
 
@@ -76,7 +75,7 @@ fn test(args: &TestArgs, registry: &Registry) -> Result<ExitCode> {
         .ok()
         .and_then(|index| index.parse::<u64>().ok());
     if args.test_count > 1 && index.is_none() {
-        return repeat(args.test_count);
+        return trials::repeat_command_line(args.test_count, RUN_VARIABLE);
     }
     let mut options = options(args, registry)?;
     options.seed = args.seed.map(|seed| seed.wrapping_add(index.unwrap_or(0)));
@@ -85,26 +84,12 @@ fn test(args: &TestArgs, registry: &Registry) -> Result<ExitCode> {
         sent: args.log_net_send,
         received: args.log_net_recv,
     };
-    run::run(&config::configure(options, registry)?, args.json, None)
-}
-
-/// Executes this command line `count` times, or until a run does not pass. A process can enter only one sandbox.
-fn repeat(count: u32) -> Result<ExitCode> {
-    let cannot_start = |error: std::io::Error| Failure::host(format!("cannot start a run: {error}"));
-    for index in 0..count {
-        output::note(&format!("run {} of {count}", index + 1));
-        let mut run = Command::new(std::env::current_exe().map_err(cannot_start)?);
-        run.args(std::env::args_os().skip(1))
-            .env(RUN_VARIABLE, index.to_string());
-        if index + 1 == count {
-            return Err(cannot_start(run.exec()));
-        }
-        match run.status().map_err(cannot_start)?.code() {
-            Some(0) => {}
-            code => return Ok(code.map_or(Exit::Host.into(), |code| ExitCode::from(code as u8))),
-        }
-    }
-    Ok(Exit::Pass.into())
+    let destination = run::Destination {
+        print: &terminal::print,
+        format: run::Format::of_flag(args.json),
+        junit: None,
+    };
+    run::run(&config::configure(options, registry)?, destination)
 }
 
 fn options(args: &TestArgs, registry: &Registry) -> Result<Options> {

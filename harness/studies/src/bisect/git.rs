@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 
 use super::search::{Range, State};
 use crate::config::draw_seed;
-use crate::executor::child::last_lines;
 use crate::failure::{Failure, Result};
+use crate::trials::child::last_lines;
 use crate::{output, rerun};
 
 /// The variables that would direct Git to the user's checkout, as they do in a hook.

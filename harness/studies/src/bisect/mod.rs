@@ -22,11 +22,12 @@ use self::tester::{Observed, Tester};
 use crate::assess::stored;
 use crate::bugs::choose_bug;
 use crate::config::plan::Plan;
-use crate::executor::Batches;
-use crate::executor::status::Status;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::output::Print;
 use crate::store::{RunDirectory, new_entry};
+use crate::trials::Batches;
+use crate::trials::status::Status;
 use crate::units::Span;
 use crate::utc::Utc;
 use crate::{output, repro};
@@ -72,7 +73,7 @@ pub struct BisectOptions {
 ///
 /// # Errors
 /// If the run has no bug, a revision is unknown, or no worktree can be created. Later failures are part of the report.
-pub fn bisect(options: &BisectOptions, registry: &Registry) -> Result<Exit> {
+pub fn bisect(options: &BisectOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if options.runs == 0 || options.budget.is_some_and(|budget| budget.0.is_zero()) {
         return Err(Failure::Usage(
             "--runs and --budget must be more than 0".to_owned(),
@@ -91,13 +92,13 @@ pub fn bisect(options: &BisectOptions, registry: &Registry) -> Result<Exit> {
     let (test, mut again) = repro::replay(&run, &directory, registry)?;
     (again.store, again.name) = (Some(directory.join(tester::RUNS)), Some(NAME.to_owned()));
 
-    let executor = Batches::new(options.budget.map(|budget| budget.0))?;
+    let trials = Batches::new(options.budget.map(|budget| budget.0))?;
     let worktree = Worktree::create(&repository, &bad)?;
     relocate::relocate(&test, &mut again, &repository, &bad, &worktree.path)?;
     let width = output::width_to_read();
     output::note(output::paragraph(&format!("bisecting: {}", bug.title()), 0, width).trim_end());
     let mut tester = Tester {
-        executor,
+        trials,
         worktree,
         repository: &repository,
         directory: &directory,
@@ -121,7 +122,7 @@ pub fn bisect(options: &BisectOptions, registry: &Registry) -> Result<Exit> {
     if let Err(failure) = RunDirectory::write(&directory.join(RECORD), json.as_bytes()) {
         output::note(&format!("error: {failure}"));
     }
-    output::print(&match options.json {
+    print(&match options.json {
         true => serde_json::to_string(&report).expect("a report is plain data") + "\n",
         false => report.text(&repository, width),
     });

@@ -18,12 +18,12 @@ use super::report::{describe, short};
 use super::search::{Attempt, Commit, Project, Range, State};
 use crate::bugs::{Occurrence, Replay, Symptom};
 use crate::config::options::Options;
-use crate::executor::status::Status;
-use crate::executor::{Batches, Priority, Stored, retention, test_command};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::merged::Merged;
 use crate::output;
+use crate::trials::status::Status;
+use crate::trials::{Batches, Priority, Stored, Trial, retention};
 
 /// How often a build is checked for a signal and for the end of the budget.
 const POLL: Duration = Duration::from_millis(100);
@@ -78,7 +78,7 @@ pub(super) struct Observed {
 /// The repository and the test.
 pub(super) struct Tester<'a> {
     /// Declared first, so that the children end before the worktree is removed.
-    pub(super) executor: Batches,
+    pub(super) trials: Batches,
     pub(super) worktree: Worktree,
     pub(super) repository: &'a Repository,
     pub(super) directory: &'a Path,
@@ -97,9 +97,9 @@ pub(super) struct Tester<'a> {
 
 impl Tester<'_> {
     fn check_time(&self) -> Result<(), Stop> {
-        match self.executor.interrupted() {
+        match self.trials.interrupted() {
             Some(exit) => Err(Stop::Interrupted(exit)),
-            None if self.executor.left().is_zero() => Err(Stop::Budget),
+            None if self.trials.left().is_zero() => Err(Stop::Budget),
             None => Ok(()),
         }
     }
@@ -115,13 +115,13 @@ impl Tester<'_> {
         let mut command = Command::new("sh");
         confine(&mut command, &self.worktree.path).args(["-c", self.build_command]);
         command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
-        let group = self.executor.start(0, command, Priority::Normal)?;
+        let group = self.trials.start(0, Trial::program(command), Priority::Normal)?;
         let finished = loop {
-            let finished = self.executor.next(POLL);
+            let finished = self.trials.next(POLL);
             if let Err(stop) = self.check_time() {
                 // The shell's children would keep writing to the worktree. They may have exited already.
                 let _ = kill_process_group(group, Signal::KILL);
-                self.executor.cancel();
+                self.trials.cancel();
                 return Err(stop);
             }
             if let Some((_, finished)) = finished {
@@ -146,11 +146,15 @@ impl Tester<'_> {
         )))
     }
 
-    fn run_command(&self, commit: &str) -> Result<Command, Failure> {
-        let mut command = test_command(&self.options)?;
+    fn trial(&self, commit: &str) -> Result<Trial, Failure> {
+        let mut trial = Trial::run(&Options {
+            build: Some(short(commit).to_owned()),
+            ..self.options.clone()
+        })?;
+        let command = trial.process();
         let directory = self.worktree.path.join(&self.repository.prefix);
         confine(
-            &mut command,
+            command,
             if directory.is_dir() {
                 &directory
             } else {
@@ -163,8 +167,7 @@ impl Tester<'_> {
                 Relocation::new(&self.repository.root, &self.worktree.path).text(&path),
             );
         }
-        command.arg(format!("--build={}", short(commit)));
-        Ok(command)
+        Ok(trial)
     }
 
     /// Records the findings of a run, and removes the runs that are not evidence of anything.
@@ -240,7 +243,7 @@ impl Project for Tester<'_> {
             commit.failed
         );
         self.status.show(progress, commit.runs() % 10 == 9);
-        let finished = self.executor.run(self.run_command(&commit.id)?)?;
+        let finished = self.trials.run(self.trial(&commit.id)?)?;
         let attempt = match finished.stored() {
             Some(run) => {
                 if commit.id == self.good || commit.id == self.bad {
@@ -257,16 +260,9 @@ impl Project for Tester<'_> {
                     Replay::Inconclusive => Attempt::NotStarted(run.results.reason),
                 }
             }
-            None => {
-                let text = finished.stderr();
-                Attempt::NotStarted(
-                    text.split_once("error: ")
-                        .map_or(&*text, |(_, error)| error)
-                        .to_owned(),
-                )
-            }
+            None => Attempt::NotStarted(finished.failure().to_string()),
         };
-        self.executor
+        self.trials
             .interrupted()
             .map_or(Ok(attempt), |exit| Err(Stop::Interrupted(exit)))
     }

@@ -20,7 +20,6 @@ use splitbrain_runner::logs;
 
 use crate::assess;
 use crate::config::plan::Plan;
-use crate::executor::parse_json;
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::report::cause;
@@ -93,9 +92,9 @@ pub fn write(directory: &RunDirectory, registry: &Registry) -> Result<PathBuf> {
         log: log_before(directory, &results, cause.anomaly_ns),
         cause,
         attempts: Attempt::all(directory, &results),
-        shrinking: fs::read(directory.path().join("shrunk.json"))
+        shrinking: fs::read_to_string(directory.path().join("shrunk.json"))
             .ok()
-            .and_then(|text| shrinking(&parse_json(&text)?)),
+            .and_then(|text| shrinking(&serde_json::from_str(&text).ok()?)),
         are_original: stored.is_some(),
         files: stored.unwrap_or_else(|| system_files::collect(&test)),
     };

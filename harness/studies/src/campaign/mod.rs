@@ -23,4 +23,4 @@ pub use self::output::{dashboard, formats, report, summary};
 pub use self::planning::{file, partition, plan, planned_file};
 pub use self::storage::{database, directory, expiry, record, results, setup};
 pub use self::tracking::{close, known_issues, signature, signature_history};
-pub use crate::executor::status::roughly;
+pub use crate::trials::status::roughly;

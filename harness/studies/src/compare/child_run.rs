@@ -1,8 +1,7 @@
-//! The command of a run in a comparison, and its entry in the results.
+//! The trial of a run in a comparison, and its entry in the results.
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::process::Command;
 
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::comparison::Run;
@@ -11,11 +10,11 @@ use splitbrain_reports::results::RunVerdict;
 use super::plan::PlannedRun;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
-use crate::executor::stalls::repeat_if_stalled;
-use crate::executor::{Batches, Finished, Stored, test_command};
 use crate::failure::Result;
 use crate::merged::Merged;
 use crate::store::{ComparisonDirectory, RunDirectory};
+use crate::trials::stalls::repeat_if_stalled;
+use crate::trials::{Batches, Finished, Stored, Trial};
 
 /// By system, what its runs observed.
 pub(super) type Assessments = BTreeMap<String, Merged>;
@@ -40,20 +39,15 @@ pub(super) fn conclude(merged: Assessments) -> BTreeMap<String, Assessment> {
 pub(super) struct ChildRun {
     /// Its results and its directory, if it produced any.
     pub(super) stored: Option<Stored>,
-    /// The last lines of its standard error.
-    pub(super) stderr: String,
+    /// Why it has none.
+    pub(super) failure: String,
 }
 
 impl ChildRun {
     /// Repeats it if it stalled on a busy host. No other run may be in progress.
-    pub(super) fn repeat_if_stalled(
-        mut self,
-        run: &PlannedRun,
-        executor: &mut Batches,
-        store: &Path,
-    ) -> Self {
-        if executor.interrupted().is_none() {
-            let repeat = || executor.run(run.command(store)?)?.results("the repetition");
+    pub(super) fn repeat_if_stalled(mut self, run: &PlannedRun, trials: &mut Batches, store: &Path) -> Self {
+        if trials.interrupted().is_none() {
+            let repeat = || trials.run(run.trial(store)?)?.results("the repetition");
             self.stored = self.stored.map(|first| repeat_if_stalled(first, repeat));
         }
         self
@@ -74,7 +68,7 @@ impl ChildRun {
 
     /// What to report if it has no results.
     pub(super) fn missing_results(&self) -> String {
-        format!("the run produced no results; its output: {}", self.stderr)
+        format!("the run produced no results: {}", self.failure)
     }
 
     /// Its entry in `comparison.json`.
@@ -119,15 +113,17 @@ impl From<Result<Finished>> for ChildRun {
     fn from(finished: Result<Finished>) -> Self {
         Self {
             stored: finished.as_ref().ok().and_then(Finished::stored),
-            stderr: finished.map_or_else(|failure| failure.to_string(), |child| child.stderr()),
+            failure: finished
+                .map_or_else(|failure| failure, |child| child.failure())
+                .to_string(),
         }
     }
 }
 
 impl PlannedRun {
-    /// The command that executes it, and keeps it in `store`.
-    pub(super) fn command(&self, store: &Path) -> Result<Command> {
-        test_command(&Options {
+    /// The trial that executes it, and keeps it in `store`.
+    pub(super) fn trial(&self, store: &Path) -> Result<Trial> {
+        Trial::run(&Options {
             store: Some(store.to_owned()),
             ..self.test.options.clone()
         })

@@ -37,12 +37,13 @@ use self::headline::verdict;
 use self::plan::{Plan, PlannedRun, Shape};
 use self::pool::Pool;
 use self::scenarios::{Column, Selection, Subject};
-use crate::executor::{Batches, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::Print;
 use crate::run;
 use crate::store::{self, ComparisonDirectory, RunDirectory};
+use crate::trials::{Batches, Stored};
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
 
@@ -50,16 +51,16 @@ use splitbrain_runner::config::registry::Registry;
 ///
 /// # Errors
 /// [`Failure::Usage`] if the options ask for what cannot be; [`Failure::Host`] if the host does not allow a run.
-pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Result<Exit> {
+pub fn run_comparison(options: &ComparisonOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     let mut plan = options.plan(registry)?;
     store::check_writable(&plan.store)?;
     output::note(&format!("seed {}", plan.seed));
     let started = Utc::now();
     let folder = ComparisonDirectory::create(&plan.store, &plan.name, &started.compact(), plan.seed)?;
     let selection = Selection::probe(&plan.scenarios)?;
-    let mut executor = Batches::new(None)?;
+    let mut trials = Batches::new(None)?;
     let mut calibrations = Vec::new();
-    if let Some(time) = pacing::slowest(&plan, &mut executor, &folder, &mut calibrations)? {
+    if let Some(time) = pacing::slowest(&plan, &mut trials, &folder, &mut calibrations)? {
         output::note(&format!("faults are scaled to a failover time of {time}"));
         let options = ComparisonOptions {
             failover_time: Some(time),
@@ -73,7 +74,7 @@ pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Resul
         field.add_calibration(planned, child);
     }
     for (number, planned) in (1..).zip(&plan.runs) {
-        if executor.interrupted().is_some() {
+        if trials.interrupted().is_some() {
             break;
         }
         output::note(&format!(
@@ -81,10 +82,10 @@ pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Resul
             plan.runs.len(),
             field.describe(planned)
         ));
-        let child = ChildRun::from(Ok(executor.run(planned.command(&folder.runs())?)?));
+        let child = ChildRun::from(Ok(trials.run(planned.trial(&folder.runs())?)?));
         field.take(
             planned,
-            &child.repeat_if_stalled(planned, &mut executor, &folder.runs()),
+            &child.repeat_if_stalled(planned, &mut trials, &folder.runs()),
             registry,
         )?;
     }
@@ -92,16 +93,9 @@ pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Resul
     let mut subjects = field.subjects();
     calibrations.clear();
     let measured =
-        pacing::measure_for_scenarios(&plan, &mut subjects, &mut executor, &folder, &mut calibrations);
-    let columns = measured.and_then(|()| {
-        selection.run(
-            &subjects,
-            &mut executor,
-            &folder,
-            &mut field.assessments,
-            registry,
-        )
-    });
+        pacing::measure_for_scenarios(&plan, &mut subjects, &mut trials, &folder, &mut calibrations);
+    let columns = measured
+        .and_then(|()| selection.run(&subjects, &mut trials, &folder, &mut field.assessments, registry));
     for (planned, child) in &calibrations {
         field.add_calibration(planned, child);
     }
@@ -119,12 +113,12 @@ pub fn run_comparison(options: &ComparisonOptions, registry: &Registry) -> Resul
     let json = serde_json::to_string(&comparison).expect("results are plain data") + "\n";
     RunDirectory::write(&folder.json(), json.as_bytes())?;
     draw(&folder, &comparison)?;
-    output::print(&match options.json {
+    print(&match options.json {
         true => json,
         false => table::text(&comparison, &folder.page(), output::width()),
     });
     // A violation that was found all the same outranks a signal.
-    let interrupted = executor.interrupted().unwrap_or(Exit::Pass);
+    let interrupted = trials.interrupted().unwrap_or(Exit::Pass);
     Ok(run::exit(comparison.verdict).worst(interrupted))
 }
 
@@ -252,8 +246,8 @@ impl<'a> Field<'a> {
         else {
             if self.runs.is_empty() {
                 return Err(Failure::host(format!(
-                    "the first run produced no results; its output:\n{}",
-                    child.stderr
+                    "the first run produced no results: {}",
+                    child.failure
                 )));
             }
             output::note(&run.reason);
@@ -466,7 +460,7 @@ mod tests {
             };
             let child = ChildRun {
                 stored: Some(stored),
-                stderr: String::new(),
+                failure: String::new(),
             };
             let mut field = Field::new(&plan, &folder);
             field.add_calibration(&plan.runs[0], &child);
@@ -507,7 +501,7 @@ mod tests {
                 acceleration: None,
                 faster_run: None,
             }),
-            stderr: String::new(),
+            failure: String::new(),
         };
         let run = child.summary(
             "raft",

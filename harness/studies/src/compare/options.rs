@@ -12,6 +12,7 @@ use crate::rerun;
 use crate::time_scale::stretch_for;
 use crate::units::{Concurrency, Span};
 use crate::workload::{KeyDistribution, Weights};
+use serde::{Deserialize, Serialize};
 
 /// The systems that are compared where nobody names any.
 const SYSTEMS_DEFAULT: [&str; 2] = ["raft", "zab"];
@@ -19,7 +20,7 @@ const SYSTEMS_DEFAULT: [&str; 2] = ["raft", "zab"];
 const TIME_LIMIT_DEFAULT: Span = Span::seconds(20);
 
 /// What to compare.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Serialize, Deserialize)]
 pub struct ComparisonOptions {
     /// Systems to compare: names, system files or SYSTEM/MUTANT. Name a system twice to compare it with itself
     /// [default: raft zab]

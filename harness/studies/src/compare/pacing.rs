@@ -12,14 +12,14 @@ use super::plan::{Plan, PlannedRun};
 use super::scenarios::{Scenario, Subject};
 use crate::calibrate;
 use crate::config::options::Options;
-use crate::executor::stalls::is_stalled;
-use crate::executor::test_command;
-use crate::executor::{Batches, Stored};
 use crate::failure::Result;
 use crate::output;
 use crate::schedule_file;
 use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::time_scale::{Failover, TimeScale, stretch_for};
+use crate::trials::Trial;
+use crate::trials::stalls::is_stalled;
+use crate::trials::{Batches, Stored};
 use crate::units::Span;
 
 const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minute, give --failover-time; if the leader is fixed, set \
@@ -32,7 +32,7 @@ const NOT_MEASURED: &str = "note: no failover happened. If it takes over a minut
 /// [`Failure::Host`](crate::failure::Failure::Host) if that run cannot be started.
 pub(super) fn slowest(
     plan: &Plan,
-    executor: &mut Batches,
+    trials: &mut Batches,
     directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
@@ -52,8 +52,8 @@ pub(super) fn slowest(
         let is_unknown = scale.adapts() && scale.failover_time.is_none() && !entrant.system.is_bundled();
         slowest = slowest.max(
             match fault.filter(|_| is_unknown && test.options.schedule.is_none()) {
-                Some(fault) if executor.interrupted().is_none() => {
-                    measure(entrant, run, fault.variant, executor, directory, kept)?
+                Some(fault) if trials.interrupted().is_none() => {
+                    measure(entrant, run, fault.variant, trials, directory, kept)?
                 }
                 _ => scale.failover_time.map(Span),
             },
@@ -69,14 +69,14 @@ pub(super) fn slowest(
 pub(super) fn measure_for_scenarios(
     plan: &Plan,
     subjects: &mut [Subject<'_>],
-    executor: &mut Batches,
+    trials: &mut Batches,
     directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<()> {
     for subject in subjects {
-        if lacks_failover_time(plan, subject)? && executor.interrupted().is_none() {
+        if lacks_failover_time(plan, subject)? && trials.interrupted().is_none() {
             let variant = FaultSpec::partition(PartitionShape::IsolatedLeader);
-            let time = measure(subject.entrant, subject.base, variant, executor, directory, kept)?;
+            let time = measure(subject.entrant, subject.base, variant, trials, directory, kept)?;
             subject.failover = time.map(|time| time.0);
         }
     }
@@ -104,7 +104,7 @@ fn measure(
     entrant: &Entrant,
     run: &PlannedRun,
     variant: FaultSpec,
-    executor: &mut Batches,
+    trials: &mut Batches,
     directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
@@ -113,8 +113,8 @@ fn measure(
         if attempt > 1 {
             output::note("  no failover was measured; repeating with a single fault");
         }
-        let time = measure_once(run, variant, attempt, executor, directory, kept)?;
-        if time.is_some() || executor.interrupted().is_some() {
+        let time = measure_once(run, variant, attempt, trials, directory, kept)?;
+        if time.is_some() || trials.interrupted().is_some() {
             return Ok(time);
         }
     }
@@ -126,7 +126,7 @@ fn measure_once(
     run: &PlannedRun,
     variant: FaultSpec,
     attempt: u64,
-    executor: &mut Batches,
+    trials: &mut Batches,
     directory: &ComparisonDirectory,
     kept: &mut Vec<(PlannedRun, ChildRun)>,
 ) -> Result<Option<Span>> {
@@ -148,7 +148,7 @@ fn measure_once(
         store: Some(store.clone()),
         ..run.test.options_for_schedule(Some(file.clone()))
     };
-    let child = ChildRun::from(Ok(executor.run(test_command(&options)?)?));
+    let child = ChildRun::from(Ok(trials.run(Trial::run(&options)?)?));
     let results = child.stored.as_ref().map(|stored| &stored.results);
     let time = results.and_then(calibrate::failover_time);
     // A rare bug may not recur in the other runs.

@@ -308,7 +308,7 @@ mod tests {
 
     use super::*;
     use crate::compare::child_run::{Assessments, ChildRun};
-    use crate::executor::Stored;
+    use crate::trials::Stored;
 
     fn row(read_mode: &str, claim: &str, held: &str) -> Row {
         Row {
@@ -369,7 +369,7 @@ mod tests {
                 };
                 let child = ChildRun {
                     stored: Some(stored),
-                    stderr: String::new(),
+                    failure: String::new(),
                 };
                 child.add_to(&mut merged, "raft");
             }

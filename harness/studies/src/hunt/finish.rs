@@ -14,8 +14,10 @@ use crate::config::Speed;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::Print;
 use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::RunDirectory;
+use crate::trials::RunSummary;
 use crate::units::Span;
 use splitbrain_runner::config::registry::Registry;
 
@@ -47,6 +49,7 @@ struct Saved<'a> {
     swarm: &'a swarm::Starts,
     /// What the runs without a finding checked, and how many did. A campaign counts them toward fixes.
     clean_runs: Vec<(&'a Checks, &'a u32)>,
+    executed_runs: &'a [RunSummary],
 }
 
 /// What the hunt has not tested, in sentences.
@@ -108,6 +111,7 @@ fn publish(
     assessment: &Assessment,
     build: Option<Build>,
     interrupted: bool,
+    print: Print<'_>,
 ) -> Result<()> {
     let (directory, events) = (search.directory(), search.events());
     let saved = Saved {
@@ -124,6 +128,7 @@ fn publish(
         findings: &search.findings,
         swarm: &search.starts,
         clean_runs: search.clean_runs.iter().collect(),
+        executed_runs: &search.executed,
     };
     let text = serde_json::to_string_pretty(&saved).expect("a record is plain data") + "\n";
     let omissions = omissions(options, search, &saved);
@@ -149,20 +154,20 @@ fn publish(
         }
         output::note(&format!("error: {error}"));
     }
-    output::print(&match options.json {
+    print(&match options.json {
         true => serde_json::to_string(&saved).expect("a record is plain data") + "\n",
         false => summary(record, &search.findings, assessment, output::width()),
     });
     if !options.json && (record.found.is_none() || options.keep_going) {
         for text in report::events_sentence(events).iter().chain(&omissions) {
-            output::print(&(output::wrap(text, output::width()) + "\n"));
+            print(&(output::wrap(text, output::width()) + "\n"));
         }
         if let Some(run) = &search.incomplete {
-            output::print(&format!("report  {}\n", run.join("report.html").display()));
+            print(&format!("report  {}\n", run.join("report.html").display()));
         }
     }
     if !options.json {
-        output::print(&format!("hunt    {}\n", directory.join(report::PAGE).display()));
+        print(&format!("hunt    {}\n", directory.join(report::PAGE).display()));
     }
     if !options.json
         && record.found.is_none()
@@ -173,7 +178,7 @@ fn publish(
     {
         let system = options.system.as_deref().unwrap_or(&record.subject);
         let system = shlex::try_quote(system).unwrap_or_default();
-        output::print(&format!("next    splitbrain campaign nightly {system}\n"));
+        print(&format!("next    splitbrain campaign nightly {system}\n"));
     }
     if saved.top_speed > 1 {
         let note = format!(
@@ -193,11 +198,12 @@ pub(super) fn finish(
     build: Option<Build>,
     stop: Stop,
     registry: &Registry,
+    print: Print<'_>,
 ) -> Result<Exit> {
     let record = search.record(subject);
     let assessment = search.assessment(&record);
     let interrupted = matches!(stop, Stop::Signal(_));
-    publish(options, &search, &record, &assessment, build, interrupted)?;
+    publish(options, &search, &record, &assessment, build, interrupted, print)?;
     match stop {
         Stop::Signal(_) => output::note("interrupted before the budget was used up"),
         Stop::NoStart if record.runs == 0 => {
@@ -215,7 +221,7 @@ pub(super) fn finish(
             search.untried.join(" or ")
         )));
     }
-    // Its executor may have counted a signal, and would end the process at the next.
+    // Its `Trials` may have counted a signal, and would end the process at the next.
     drop(search);
     let Some(found) = &record.found else {
         let signal = if let Stop::Signal(exit) = stop {
@@ -244,6 +250,7 @@ pub(super) fn finish(
                 shrink(
                     &ShrinkOptions::within(run.clone(), half.max(left), speed),
                     registry,
+                    print,
                 )
                 .map(drop)
             }

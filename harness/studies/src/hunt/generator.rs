@@ -366,12 +366,15 @@ mod tests {
 
     fn assert_accepted(field: &Field, trial: &Trial) -> crate::config::plan::Plan {
         let directory = tempfile::tempdir().unwrap();
-        let arguments = trial
-            .arguments(&directory.path().join("faults.toml"), 1)
-            .unwrap()
-            .join(" ");
-        let command = format!("splitbrain run --system {} {arguments}", field.system.name());
-        configure(Options::from_command(&command).unwrap(), &Registry::default())
+        let shared = Options {
+            system: Some(field.system.name().to_owned()),
+            ..Options::default()
+        };
+        let options = trial
+            .options(&shared, &directory.path().join("faults.toml"), 1)
+            .unwrap();
+        let command = options.command();
+        configure(options, &Registry::default())
             .unwrap_or_else(|error| panic!("{}: {command}: {error}", trial.strategy))
     }
 

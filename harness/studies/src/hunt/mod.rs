@@ -52,6 +52,7 @@ use self::field::{Field, Wanted};
 use self::governor::Governor;
 use self::pacing::Pacing;
 use self::search::{Plan, Search, Stop};
+use crate::bugs::Identity;
 use crate::calibrate::SLOW_FAILOVER;
 use crate::catalog;
 use crate::config::default_faults::ALL_FAULTS;
@@ -60,10 +61,14 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
 use crate::output;
+use crate::output::Print;
 use crate::store::{self, new_entry};
 use crate::time_scale::{Failover, TimeScale};
+use crate::trials::{self, Kind};
 use crate::units::Span;
 use crate::utc::Utc;
+use clap::FromArgMatches as _;
+use serde::{Deserialize, Serialize};
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::TestedSystem;
 
@@ -71,7 +76,7 @@ use splitbrain_systems::TestedSystem;
 pub(crate) const MEMORY: &str = "corpus";
 
 /// Where to look, and for how long.
-#[derive(Args, Clone, Debug)]
+#[derive(Args, Clone, Debug, Serialize, Deserialize)]
 pub struct HuntOptions {
     /// Same as the SYSTEM argument
     #[arg(long, value_name = "SYSTEM")]
@@ -145,11 +150,11 @@ pub struct HuntOptions {
     /// Use the whole budget, and keep one run for each distinct finding. Implies --no-shrink and --no-simulator
     #[arg(long)]
     keep_going: bool,
-    /// For campaigns: a file with the bugs that need no investigation
-    #[arg(long, value_name = "FILE", hide = true)]
-    known_bugs: Option<PathBuf>,
-    /// For campaigns: the budget once there is a finding that is not in that file
-    #[arg(long, value_name = "TIME", hide = true)]
+    /// The bugs that the hunt's campaign need not investigate.
+    #[arg(skip)]
+    known_bugs: Vec<Identity>,
+    /// The budget once there is any other finding.
+    #[arg(skip)]
     budget_after_finding: Option<Span>,
     /// Do not shrink the failing run
     #[arg(long = "no-shrink")]
@@ -171,11 +176,49 @@ pub struct HuntOptions {
     json: bool,
 }
 
+/// What a campaign adds to the arguments of a planned hunt.
+pub(crate) struct InCampaign {
+    pub(crate) seed: u64,
+    pub(crate) keep_going: bool,
+    pub(crate) build: Option<String>,
+    pub(crate) store: PathBuf,
+    pub(crate) corpus: PathBuf,
+    /// The budget, and that after a finding which is not known. `None` if the arguments have a budget.
+    pub(crate) budgets: Option<[Span; 2]>,
+    pub(crate) known_bugs: Vec<Identity>,
+}
+
+impl InCampaign {
+    /// The trial of a hunt with these stored arguments.
+    pub(crate) fn trial(self, arguments: &[String]) -> Result<trials::Trial> {
+        let command = HuntOptions::augment_args(clap::Command::new("hunt").no_binary_name(true));
+        let planned = command
+            .try_get_matches_from(arguments)
+            .and_then(|it| HuntOptions::from_arg_matches(&it));
+        let planned =
+            planned.map_err(|error| Failure::Input(format!("the plan has an invalid hunt: {error}")))?;
+        let options = HuntOptions {
+            seed: Some(self.seed),
+            keep_going: self.keep_going,
+            build: self.build,
+            store: self.store,
+            corpus: Some(self.corpus),
+            budget: self.budgets.map_or(planned.budget, |it| it[0]),
+            budget_after_finding: self.budgets.map(|it| it[1]),
+            known_bugs: self.known_bugs,
+            no_simulator: true,
+            json: true,
+            ..planned
+        };
+        trials::Trial::of(Kind::Hunt, &options)
+    }
+}
+
 /// Searches for a broken claim. Must be called before the program has started a thread.
 ///
 /// # Errors
 /// If the options name something unknown, or runs cannot be started here.
-pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
+pub fn hunt(options: &HuntOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if options.jobs == Some(0) {
         return Err(Failure::Usage("--jobs must be more than 0".to_owned()));
     }
@@ -246,7 +289,7 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
             failover_time: options.failover_time,
             upgrade_to: options.upgrade_to.clone(),
             build: options.build.clone(),
-            ..settings
+            ..settings.clone()
         },
         registry,
     )?;
@@ -283,17 +326,15 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     let seed = options.seed.unwrap_or_else(draw_seed);
     let name = format!("{plain}-hunt");
     let directory = new_entry(&options.store, &name, &Utc::now().compact(), seed)?;
-    let mut arguments = vec![format!("--system={named_system}"), format!("--name={name}")];
-    arguments.extend(mutant.map(|mutant| format!("--mutant={}/{}", system.name(), mutant.name)));
-    arguments.extend(options.option.iter().map(|option| format!("--option={option}")));
-    arguments.extend(
-        options
-            .upgrade_to
-            .iter()
-            .map(|target| format!("--upgrade-to={target}")),
-    );
-    arguments.extend(options.build.iter().map(|label| format!("--build={label}")));
-    arguments.extend(options.coverage.then(|| "--coverage".to_owned()));
+    let shared = Options {
+        system: Some(named_system.to_owned()),
+        name: Some(name),
+        mutant: mutant.map(|mutant| format!("{}/{}", system.name(), mutant.name)),
+        upgrade_to: options.upgrade_to.clone(),
+        build: options.build.clone(),
+        coverage: options.coverage,
+        ..settings
+    };
     // If the system cannot be provided, the first run reports why.
     let build = splitbrain_runner::build::of_test(&test).ok();
     // The simulator has its own words for faults, workloads and settings.
@@ -305,7 +346,7 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
     let simulated = (is_whole && system.is_bundled() && !options.no_simulator && !options.keep_going)
         .then(|| subject.clone());
     let plan = Plan {
-        arguments,
+        shared,
         simulated,
         strategies,
         groups,
@@ -326,7 +367,7 @@ pub fn hunt(options: &HuntOptions, registry: &Registry) -> Result<Exit> {
             search.tidy();
         })?,
     };
-    finish::finish(options, search, subject, build, stop, registry)
+    finish::finish(options, search, subject, build, stop, registry, print)
 }
 
 /// The faults that narrow a hunt. `all` does not, because it is the default.

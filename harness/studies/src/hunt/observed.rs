@@ -8,10 +8,10 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use super::record::Record;
 use crate::assess::names::{HISTORY_CHECKED, RECOVERED, SERVED_AT_THE_END};
-use crate::executor::stalls::has_worked;
 use crate::exit::Exit;
 use crate::merged::Merged;
 use crate::output;
+use crate::trials::stalls::has_worked;
 
 #[derive(Default)]
 pub(super) struct Observed {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::pacing::Times;
 use super::script::RECOVERY_PHASES;
-use crate::executor::retention::runs_in;
 use crate::store::RunDirectory;
+use crate::trials::retention::runs_in;
 
 /// On a busy host, even a fast cluster may take this long to recover.
 const RECOVERY_MIN: Duration = Duration::from_secs(10);

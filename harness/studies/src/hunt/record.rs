@@ -13,8 +13,8 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 use super::crash_points::{self, CrashPoint};
 use super::effort::FAULTS_TESTED;
 use crate::assess::names::{AT_THE_END, FINAL_READS, SERVED_AT_THE_END, SPEED_SUSTAINED, SUITE};
-use crate::executor::status::roughly;
 use crate::output::{self, wrap};
+use crate::trials::status::roughly;
 
 const NO_FAILOVER: &str = "No failover happened during a fault, in a run that was not starved. Raise --budget, lower --speed, or give the system's failover time with --failover-time.";
 

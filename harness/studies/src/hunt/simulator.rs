@@ -11,9 +11,9 @@ use std::time::Duration;
 use rustix::process::Pid;
 use serde::Deserialize;
 
-use crate::executor::{Batches, Executor, Priority, parse_json, this_program};
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::simulate::{RATE_DEFAULT, simulated_systems};
+use crate::trials::{Batches, Priority, Trial, Trials};
 
 /// More seeds than any search has the time for.
 const SEEDS: u64 = 1_000_000_000;
@@ -24,7 +24,7 @@ const RATES: [u32; 2] = [RATE_DEFAULT, 50];
 
 /// Simulations that continue until a seed fails.
 pub(super) struct Simulators {
-    executor: Executor<()>,
+    trials: Trials<()>,
     pub(super) pids: Vec<Pid>,
 }
 
@@ -63,13 +63,13 @@ impl Simulators {
         if !simulated_systems().any(|name| name == system) {
             return Ok(None);
         }
-        let (mut executor, mut pids) = (Executor::new(None)?, Vec::new());
+        let (mut trials, mut pids) = (Trials::new(None)?, Vec::new());
         let threads = available_parallelism()
             .map_or(1, usize::from)
             .div_ceil(RATES.len());
         for rate in RATES {
-            let mut command = this_program()?;
-            command.args(["simulate", "--json", "--system", system]);
+            let mut trial = Trial::simulation(["--json", "--system", system])?;
+            let command = trial.process();
             command.args([format!("--rate={rate}"), format!("--jobs={threads}")]);
             command.args(is_guided.then_some("--guided"));
             command.arg(format!("--seeds={seed}..{}", seed.saturating_add(SEEDS)));
@@ -77,13 +77,13 @@ impl Simulators {
             if subject != system {
                 command.args(["--mutant", subject]);
             }
-            pids.push(executor.start((), command, Priority::Idle)?);
+            pids.push(trials.start((), trial, Priority::Idle)?);
         }
-        Ok(Some(Self { executor, pids }))
+        Ok(Some(Self { trials, pids }))
     }
 
     pub(super) fn is_running(&self) -> bool {
-        self.executor.running() > 0
+        self.trials.running() > 0
     }
 
     /// The finding of a simulation that has exited, if there is one.
@@ -91,14 +91,12 @@ impl Simulators {
     /// # Errors
     /// The output of one that exited for another reason.
     pub(super) fn poll(&mut self) -> Result<Option<Caught>> {
-        let Some(((), child)) = self.executor.next(Duration::ZERO) else {
+        let Some(((), child)) = self.trials.next(Duration::ZERO) else {
             return Ok(None);
         };
         let child = child?;
-        match parse_json::<Finding>(&child.output.stdout).and_then(|finding| finding.caught) {
-            None if !child.was_interrupted => Err(Failure::host(
-                format!("{}\n{}", child.output.status, child.stderr()).trim_end(),
-            )),
+        match child.reply::<Finding>().and_then(|finding| finding.caught) {
+            None if !child.was_interrupted => Err(child.failure()),
             caught => Ok(caught),
         }
     }
@@ -109,17 +107,17 @@ impl Simulators {
 /// # Errors
 /// [`Failure::Host`] if it cannot be started.
 pub(super) fn minimise(again: &str, store: &Path) -> Result<()> {
-    let mut command = this_program()?;
     // `splitbrain simulate …`: none of its words holds a space.
-    command
-        .args(again.split_whitespace().skip(1))
-        .arg("--shrink")
-        .arg("--store")
-        .arg(store);
-    command.stdout(Stdio::inherit()).stderr(Stdio::inherit());
-    let mut executor = Batches::new(None)?;
-    executor.shares_terminal = true;
-    executor.run(command).map(drop)
+    let mut trial = Trial::simulation(again.split_whitespace().skip(2))?;
+    trial
+        .process()
+        .args(["--shrink", "--store"])
+        .arg(store)
+        .stdout(Stdio::inherit())
+        .stderr(Stdio::inherit());
+    let mut trials = Batches::new(None)?;
+    trials.shares_terminal = true;
+    trials.run(trial).map(drop)
 }
 
 #[cfg(test)]

@@ -7,10 +7,13 @@ use splitbrain_reports::results::FaultRecord;
 
 use super::episodes::Planned;
 use super::script::RECOVERY_PHASES;
+use crate::failure::Failure;
 use crate::failure::Result;
+use crate::options::Options;
 use crate::schedule_file;
 use crate::shrink::episode_spans;
 use crate::store::RunDirectory;
+use crate::units::Span;
 
 /// What a run has that may be varied.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -81,25 +84,31 @@ impl Trial {
         events.truncate(events.iter().take_while(fits).count().max(first));
     }
 
-    /// The arguments of `run` for it, beside those that all runs of the search have. Its faults go to `faults`.
+    /// Its options, in addition to those that are `shared` by all runs of the search. Its faults are written to `faults`.
     ///
     /// # Errors
-    /// [`crate::failure::Failure::Host`] if the file cannot be written.
-    pub(super) fn arguments(&self, faults: &Path, first_node: u16) -> Result<Vec<String>> {
-        let mut arguments = vec![format!("--nodes={}", self.nodes), format!("--seed={}", self.seed)];
-        arguments.extend((self.load_ms > 0).then(|| format!("--time-limit={}ms", self.load_ms)));
-        if self.observers > 0 {
-            arguments.push(format!("--observers={}", self.observers));
-        }
-        arguments.extend(self.load.iter().map(|(flag, value)| format!("--{flag}={value}")));
-        if !self.schedule.events.is_empty() {
+    /// [`Failure::Host`] if the file cannot be written.
+    pub(super) fn options(&self, shared: &Options, faults: &Path, first_node: u16) -> Result<Options> {
+        let load = Vec::from_iter(self.load.iter().map(|(flag, value)| format!("--{flag}={value}")));
+        let load = Options::from_stored(&load)
+            .map_err(|error| Failure::Usage(format!("a hunt generated invalid options: {error}")))?;
+        let has_faults = !self.schedule.events.is_empty();
+        if has_faults {
             RunDirectory::write(
                 faults,
                 schedule_file::to_toml(&self.schedule, &[], first_node).as_bytes(),
             )?;
-            arguments.push(format!("--schedule={}", faults.display()));
         }
-        Ok(arguments)
+        let own = Options {
+            nodes: Some(self.nodes),
+            observers: (self.observers > 0).then_some(self.observers),
+            seed: Some(self.seed),
+            time_limit: (self.load_ms > 0).then(|| Span::millis(self.load_ms)),
+            schedule: has_faults.then(|| faults.to_owned()),
+            option: [&shared.option[..], &load.option].concat(),
+            ..shared.clone()
+        };
+        Ok(own.or(load))
     }
 }
 

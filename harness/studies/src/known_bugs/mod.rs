@@ -16,13 +16,15 @@ pub use published::{INSTALLED, KNOWN_BUGS, KnownBug};
 
 use crate::config::Speed;
 use crate::config::defaults::STORE_DEFAULT;
-use crate::executor::{Stored, run_alone, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::fetch;
 use crate::merged::Merged;
 use crate::names;
+use crate::options::Options;
+use crate::output::Print;
 use crate::output::{self, Table};
+use crate::trials::{Stored, run_alone};
 use splitbrain_runner::config::registry::Registry;
 
 /// The options of `known-bugs`.
@@ -94,9 +96,9 @@ struct Found {
 ///
 /// # Errors
 /// If there is no such bug, or a run cannot be started.
-pub fn known_bugs(options: &KnownBugsOptions, registry: &Registry) -> Result<Exit> {
+pub fn known_bugs(options: &KnownBugsOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if options.bugs.is_empty() {
-        output::print(&if options.json {
+        print(&if options.json {
             listed()
         } else {
             list(output::width_to_read())
@@ -107,7 +109,7 @@ pub fn known_bugs(options: &KnownBugsOptions, registry: &Registry) -> Result<Exi
     let mut worst = Exit::Pass;
     for bug in wanted {
         let found = find(bug, options, registry)?;
-        output::print(&match options.json {
+        print(&match options.json {
             true => json(&found),
             false => prose(&found, output::width()),
         });
@@ -185,20 +187,21 @@ fn run(
     all: &mut Merged,
 ) -> Result<Ran> {
     let store = &options.store;
-    let mut command = run_command()?;
-    command
-        .arg(format!("--system={}", bug.system_in(version)))
-        .args(bug.options)
-        .args(told)
-        .args([format!("--seed={seed}"), format!("--speed={}", options.speed)])
-        .arg("--store")
-        .arg(store);
-    if let Some(faults) = schedule(bug, told) {
-        command.arg("--schedule").arg(kept(bug.id, faults, store)?);
-    }
+    let recipe = Options::from_stored(&[bug.options, told].concat())
+        .map_err(|error| Failure::Usage(format!("the recipe of {}: {error}", bug.id)))?;
+    let run = Options {
+        system: Some(bug.system_in(version)),
+        seed: Some(seed),
+        speed: Some(options.speed),
+        store: Some(store.clone()),
+        schedule: schedule(bug, told)
+            .map(|faults| kept(bug.id, faults, store))
+            .transpose()?,
+        ..recipe
+    };
     let Stored {
         results, directory, ..
-    } = run_alone(&mut command, &format!("the run of {} {version}", bug.system))?;
+    } = run_alone(&run, &format!("the run of {} {version}", bug.system))?;
     all.add(&results, &directory);
     let report = directory.join("report.html");
     Ok(Ran {

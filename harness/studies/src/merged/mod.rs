@@ -8,8 +8,8 @@ use splitbrain_reports::assessment::{Assessment, ClosedBy, Gap, Limit, Warning};
 use splitbrain_reports::results::RunResults;
 
 use crate::assess::names::AT_THE_END;
-use crate::executor::stalls::{has_worked, is_stalled};
 use crate::shrink::is_lost_service;
+use crate::trials::stalls::{has_worked, is_stalled};
 
 /// The most runs that are kept for one observation.
 const KEPT_MAX: usize = 5;

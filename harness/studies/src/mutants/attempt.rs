@@ -6,11 +6,11 @@ use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::options::{Plan, SEEDS_APART, Target};
-use crate::executor::{run_alone, run_command};
 use crate::failure::{Failure, Result};
+use crate::options::Options;
 use crate::output;
 use crate::simulate::{self, SimulateOptions, Watcher};
-use crate::units::Timing;
+use crate::trials::run_alone;
 use splitbrain_runner::config::registry::Registry;
 
 /// An attempt that is over.
@@ -125,31 +125,21 @@ impl<'a> Hunter<'a> {
         Ok(attempt)
     }
 
-    /// Runs the program itself, as a person would.
     fn run(&self, target: &Target, seed: u64) -> Result<RunResults> {
-        let mut command = run_command()?;
-        let timing = match (self.plan.timing, target.nemesis) {
-            (_, None | Some("none")) => &[][..],
-            (Timing::Targeted, _) => &["--timing", "targeted"],
-            (Timing::Scheduled, _) => &["--timing", "scheduled"],
+        let nemesis = target.nemesis.unwrap_or("none");
+        let recipe = Options::from_stored(target.args())
+            .map_err(|error| Failure::Usage(format!("the recipe of {}: {error}", target.name())))?;
+        let options = Options {
+            system: Some(target.system.clone()),
+            mutant: target.full_name(),
+            nemesis: nemesis.split(',').map(str::to_owned).collect(),
+            timing: (nemesis != "none").then_some(self.plan.timing),
+            time_limit: Some(self.plan.time_limit),
+            seed: Some(seed),
+            store: Some(self.plan.store.clone()),
+            ..Options::default()
         };
-        command
-            .args(["--system", &target.system])
-            .args(["--nemesis", target.nemesis.unwrap_or("none")])
-            .args(timing)
-            .args([
-                "--time-limit",
-                &self.plan.time_limit.to_string(),
-                "--seed",
-                &seed.to_string(),
-            ])
-            .arg("--store")
-            .arg(&self.plan.store);
-        if let Some(mutant) = target.full_name() {
-            command.args(["--mutant", &mutant]);
-        }
-        command.args(target.args());
-        Ok(run_alone(&mut command, &format!("the run with seed {seed}"))?.results)
+        Ok(run_alone(&options.or(recipe), &format!("the run with seed {seed}"))?.results)
     }
 }
 

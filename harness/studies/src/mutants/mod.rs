@@ -13,13 +13,14 @@ use self::table::Row;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
+use crate::output::Print;
 use splitbrain_runner::config::registry::Registry;
 
 /// Runs the clean system and its mutants, and prints the detection table.
 ///
 /// # Errors
 /// If the options name something unknown, or a run cannot be started.
-pub fn mutants(options: &MutantsOptions, registry: &Registry) -> Result<Exit> {
+pub fn mutants(options: &MutantsOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     let plan = options.plan(registry)?;
     let hunter = Hunter::new(&plan);
     let mut rows = Vec::new();
@@ -41,7 +42,7 @@ pub fn mutants(options: &MutantsOptions, registry: &Registry) -> Result<Exit> {
         }
         rows.push(Row::new(target, &attempts));
     }
-    output::print(&if options.json {
+    print(&if options.json {
         table::json(&rows)
     } else {
         table::text(&rows, output::width())

@@ -32,6 +32,7 @@ use tokio::sync::Semaphore;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::Print;
 use files::Store;
 use index::Index;
 use response::Body;
@@ -54,16 +55,16 @@ struct Server {
 ///
 /// # Errors
 /// [`Failure::Input`] if the store does not exist; [`Failure::Host`] if the port cannot be bound.
-pub fn serve(store: PathBuf, port: u16) -> Result<Exit> {
+pub fn serve(store: PathBuf, port: u16, print: Print<'_>) -> Result<Exit> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::host(format!("starting the runtime: {error}")))?;
-    let exit = runtime.block_on(listen(store, port));
+    let exit = runtime.block_on(listen(store, port, print));
     // Do not wait for pending file reads: their connections are closed.
     runtime.shutdown_background();
     exit
 }
 
-async fn listen(path: PathBuf, port: u16) -> Result<Exit> {
+async fn listen(path: PathBuf, port: u16, print: Print<'_>) -> Result<Exit> {
     let fail = |what: &str, error: std::io::Error| Failure::host(format!("{what}: {error}"));
     let store = Store::open(&path)?;
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
@@ -84,7 +85,7 @@ async fn listen(path: PathBuf, port: u16) -> Result<Exit> {
         signal(SignalKind::interrupt()).map_err(|error| fail("listening for signals", error))?;
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|error| fail("listening for signals", error))?;
-    output::print(&format!("http://127.0.0.1:{port}/\n"));
+    print(&format!("http://127.0.0.1:{port}/\n"));
     output::note(&format!(
         "serving {} on this machine only; press Ctrl-C to stop",
         path.display()

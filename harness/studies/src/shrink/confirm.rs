@@ -3,9 +3,9 @@
 use super::player::Stop;
 use super::rule::{self, Tally};
 use super::setup::Setup;
-use super::trial::{Best, Trials, empty_step};
-use crate::executor::retention::remove;
+use super::trial::{Best, Shrinker, empty_step};
 use crate::output;
+use crate::trials::retention::remove;
 
 /// A smaller run that stands, and how often it failed in fresh runs.
 struct Confirmed {
@@ -13,7 +13,7 @@ struct Confirmed {
     fresh: Tally,
 }
 
-impl Trials {
+impl Shrinker {
     /// Sees whether what was taken stands. The runs that chose it do not count: of many that are tried some fail by luck. What
     /// does not stand is given back, up to the smallest, by bisection, that does. Whether nothing was given back: else the next
     /// round goes another way.
@@ -85,9 +85,9 @@ impl Trials {
     /// Runs it afresh until that tells whether it stands; if it does, the last run that failed.
     fn stands(&mut self, what: &str, setup: &Setup) -> Result<Option<Confirmed>, Stop> {
         let bench = &mut self.bench;
-        let arguments = bench
+        let options = bench
             .player
-            .arguments(&setup.as_result(), &bench.name)
+            .options(&setup.as_result(), &bench.name)
             .map_err(Stop::Failed)?;
         let (each, left) = (bench.player.estimate(&setup.as_result()), bench.player.left());
         let further_repetitions = each.saturating_sub(bench.player.estimate(setup));
@@ -103,7 +103,7 @@ impl Trials {
             if let Some(stands) = rule::stands(wanted, step.tally) {
                 break Ok(stands);
             }
-            match self.once_with(setup, &arguments, further_repetitions, &mut step, &mut last) {
+            match self.once_with(setup, &options, further_repetitions, &mut step, &mut last) {
                 Ok(failed) => step.tally.count(failed),
                 Err(stop) => break Err(stop),
             }
@@ -210,14 +210,14 @@ pub(super) mod tests {
     }
 
     impl Play for Fake {
-        fn arguments(&mut self, _setup: &Setup, _name: &str) -> Result<Vec<String>> {
-            Ok(Vec::new())
+        fn options(&mut self, _setup: &Setup, _name: &str) -> Result<Options> {
+            Ok(Options::default())
         }
 
         fn play(
             &mut self,
             setup: &Setup,
-            _: &[String],
+            _: &Options,
             reserve: Duration,
         ) -> std::result::Result<Played, Stop> {
             if self.runs == self.interrupted_after {
@@ -295,7 +295,7 @@ pub(super) mod tests {
         budget: Duration,
         interrupted_after: u32,
         store: Option<&Path>,
-    ) -> Option<(End, Trials)> {
+    ) -> Option<(End, Shrinker)> {
         shrunk_from(WHOLE, (rate, seed), budget, interrupted_after, store)
     }
 
@@ -305,7 +305,7 @@ pub(super) mod tests {
         budget: Duration,
         interrupted_after: u32,
         store: Option<&Path>,
-    ) -> Option<(End, Trials)> {
+    ) -> Option<(End, Shrinker)> {
         let test = configure(Options::from_command(command).unwrap(), &Registry::default()).unwrap();
         let whole = Setup::new(&test, test.faults.schedule.clone());
         let fake = Fake {
@@ -332,26 +332,26 @@ pub(super) mod tests {
         );
         let measured = measured.ok().flatten()?;
         let times = rule::tries_for(measured.tally.rate());
-        let mut trials = Trials::new(bench, measured.bug, times, measured.best, measured.tally, false);
-        let (end, failure) = crate::shrink::try_smaller(&mut trials);
+        let mut shrinker = Shrinker::new(bench, measured.bug, times, measured.best, measured.tally, false);
+        let (end, failure) = crate::shrink::try_smaller(&mut shrinker);
         assert!(failure.is_none());
-        assert!(trials.bug.is_in(&trials.best.results));
-        Some((end, trials))
+        assert!(shrinker.bug.is_in(&shrinker.best.results));
+        Some((end, shrinker))
     }
 
-    fn without_end(rate: Rate, seed: u64) -> (End, Trials) {
+    fn without_end(rate: Rate, seed: u64) -> (End, Shrinker) {
         let store = TempDir::new().unwrap();
-        let (end, trials) = shrunk(rate, seed, HOURS, u32::MAX, Some(store.path())).unwrap();
+        let (end, shrinker) = shrunk(rate, seed, HOURS, u32::MAX, Some(store.path())).unwrap();
         let left: Vec<PathBuf> = fs::read_dir(store.path())
             .unwrap()
             .map(|entry| entry.unwrap().path())
             .collect();
         assert_eq!(
             left,
-            std::slice::from_ref(&trials.best.folder),
+            std::slice::from_ref(&shrinker.best.folder),
             "nothing else is left"
         );
-        (end, trials)
+        (end, shrinker)
     }
 
     fn faults(setup: &Setup) -> usize {
@@ -363,8 +363,8 @@ pub(super) mod tests {
         let options = "snapshot-count=50,experimental-compaction-batch-limit=10,election-timeout=700";
         let command = format!("{WHOLE} --system etcd --option {options}");
         let needs: Rate = |setup| setup.setting("snapshot-count").is_some().into();
-        let (_, trials) = shrunk_from(&command, (needs, 1), HOURS, u32::MAX, None).unwrap();
-        let kept: Vec<_> = trials.best.setup.options(None).option;
+        let (_, shrinker) = shrunk_from(&command, (needs, 1), HOURS, u32::MAX, None).unwrap();
+        let kept: Vec<_> = shrinker.best.setup.options(None).option;
         assert_eq!(
             Vec::from_iter(kept.iter().filter_map(|it| it.split('=').next())),
             ["election-timeout", "snapshot-count"]
@@ -379,17 +379,21 @@ pub(super) mod tests {
                 faults(setup) >= 1 && setup.keys() >= 2 && setup.clients() >= 4 && setup.voters() >= 3;
             f64::from(u8::from(is_enough))
         };
-        let (end, trials) = without_end(needs, 1);
+        let (end, shrinker) = without_end(needs, 1);
         assert_eq!(end, End::Minimal);
-        let test = &trials.best.setup;
+        let test = &shrinker.best.setup;
         assert_eq!(
-            (faults(&trials.best.setup), test.voters(), test.read_modes().len()),
+            (
+                faults(&shrinker.best.setup),
+                test.voters(),
+                test.read_modes().len()
+            ),
             (1, 3, 1)
         );
         // Found by bisection, to within what is worth its runs.
         assert!((2..=3).contains(&test.keys()), "{}", test.keys());
         assert!((4..=5).contains(&test.clients()), "{}", test.clients());
-        assert_eq!(trials.fresh, Some(Tally { failed: 6, of: 6 }));
+        assert_eq!(shrinker.fresh, Some(Tally { failed: 6, of: 6 }));
     }
 
     #[test]
@@ -408,9 +412,9 @@ pub(super) mod tests {
             ))
         };
         assert!(test.faults.schedule.events.len() > 1 && test.read_modes.len() == 6);
-        let (end, trials) = without_end(rate, 1);
-        assert_eq!((end, trials.fresh), (End::Minimal, None));
-        assert_eq!(trials.best.setup.clients(), 60);
+        let (end, shrinker) = without_end(rate, 1);
+        assert_eq!((end, shrinker.fresh), (End::Minimal, None));
+        assert_eq!(shrinker.best.setup.clients(), 60);
     }
 
     /// A system that fails the less often the less there is of a run: without its faults, and with few clients, only by luck.
@@ -453,11 +457,11 @@ pub(super) mod tests {
             let (mut weak, mut smaller) = (0, 0);
             for seed in 0..SEEDS {
                 let interrupted_after = if is_interrupted { 10 + seed } else { u32::MAX };
-                let Some((_, trials)) = shrunk(rate, seed.into(), budget, interrupted_after, None) else {
+                let Some((_, shrinker)) = shrunk(rate, seed.into(), budget, interrupted_after, None) else {
                     continue;
                 };
-                weak += u32::from(rate(&trials.best.setup) < rule::too_seldom(trials.whole));
-                smaller += u32::from(trials.fresh.is_some());
+                weak += u32::from(rate(&shrinker.best.setup) < rule::too_seldom(shrinker.whole));
+                smaller += u32::from(shrinker.fresh.is_some());
             }
             assert!(
                 smaller >= smaller_min,

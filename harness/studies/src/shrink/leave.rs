@@ -10,15 +10,15 @@ use super::start::Origin;
 use super::stored::Stored;
 use super::target::Target;
 use super::tidy;
-use super::trial::Trials;
+use super::trial::Shrinker;
 use crate::config::plan::Plan;
-use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::output;
 use crate::report::redraw::redraw;
 use crate::report::write::store_results;
 use crate::rerun;
 use crate::store::RunDirectory;
+use crate::trials::retention::{move_run, update_paths};
 use splitbrain_runner::config::registry::Registry;
 
 /// The record of how a run was made smaller, in its folder.
@@ -26,7 +26,7 @@ const RECORD: &str = "shrunk.json";
 
 /// What was found.
 pub(super) struct Found {
-    pub(super) trials: Trials,
+    pub(super) shrinker: Shrinker,
     pub(super) end: End,
     pub(super) origin: Origin,
 }
@@ -36,7 +36,7 @@ pub(super) struct Found {
 /// # Errors
 /// [`Failure::Host`] if it cannot be written.
 pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found, registry: &Registry) -> Result<Shrunk> {
-    let best = &found.trials.best;
+    let best = &found.shrinker.best;
     move_run(&best.folder, folder)?;
     tidy(folder);
     let (run, test) = update_paths(folder, Some(stored.path.clone()), registry)?;
@@ -55,27 +55,27 @@ pub(super) fn leave(stored: &Stored, folder: &Path, found: &Found, registry: &Re
 }
 
 fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Plan) -> Shrunk {
-    let trials = &found.trials;
+    let shrinker = &found.shrinker;
     let subject = match &test.mutant {
         Some(mutant) => format!("{}/{mutant}", test.system),
         None => test.system.clone(),
     };
     let was = RunDirectory::open(&stored.path);
     let was = was.as_ref().unwrap_or(run);
-    let shown = trials.bug.shown_in(&trials.best.results);
+    let shown = shrinker.bug.shown_in(&shrinker.best.results);
     // The smaller run may no longer have the crashes and failed assertions of the original.
     let others = stored
         .results
         .assessment
         .confirmed()
-        .filter(|it| it.kind != FindingKind::Violation && !trials.bug.explains(it, &stored.results));
+        .filter(|it| it.kind != FindingKind::Violation && !shrinker.bug.explains(it, &stored.results));
     let others = others.map(|it| Other {
         target: Target::of_finding(it),
         times: 1,
         run: stored.path.clone(),
     });
     // A repeated schedule with triggers is confirmed even if it has lost neither a fault nor an option.
-    let setup = &trials.best.setup;
+    let setup = &shrinker.best.setup;
     let may_differ = !(setup.is_repeated() && setup.has_triggers()) || test.settings != stored.test.settings;
     Shrunk {
         splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
@@ -88,27 +88,27 @@ fn record(stored: &Stored, found: &Found, run: &RunDirectory, test: &Plan) -> Sh
         ),
         subject,
         target: shown.expect("what is left shows the bug"),
-        counted: trials.bug.to_string(),
-        events: crate::report::scenario::describe_faults(&trials.best.results, &test.faults.schedule),
+        counted: shrinker.bug.to_string(),
+        events: crate::report::scenario::describe_faults(&shrinker.best.results, &test.faults.schedule),
         before: Size::of(&stored.test, &stored.results, was),
-        after: Size::of(test, &trials.best.results, run),
+        after: Size::of(test, &shrinker.best.results, run),
         repetitions: test.faults.schedule.repeat.filter(|times| times.get() > 1),
-        whole: trials.whole,
+        whole: shrinker.whole,
         same_nodes: found.origin == Origin::SameNodes,
         from_diagnosis: matches!(found.origin, Origin::Diagnosis | Origin::Episode),
-        times: trials.times,
-        miss: rule::miss(trials.whole.rate(), trials.times),
-        again: trials.fresh.unwrap_or(trials.whole),
-        is_unconfirmed: trials.fresh.is_none(),
+        times: shrinker.times,
+        miss: rule::miss(shrinker.whole.rate(), shrinker.times),
+        again: shrinker.fresh.unwrap_or(shrinker.whole),
+        is_unconfirmed: shrinker.fresh.is_none(),
         is_smaller: Some(
-            trials.fresh.is_some() && may_differ
+            shrinker.fresh.is_some() && may_differ
                 || found.origin == Origin::Diagnosis
                 || test.faults.schedule.once().events.len() < stored.test.faults.schedule.once().events.len(),
         ),
         end: found.end,
-        runs: trials.bench.player.runs(),
-        seconds: trials.bench.player.elapsed().as_secs_f64(),
-        steps: trials.bench.steps.clone(),
-        others: others.chain(trials.bench.others.clone()).collect(),
+        runs: shrinker.bench.player.runs(),
+        seconds: shrinker.bench.player.elapsed().as_secs_f64(),
+        steps: shrinker.bench.steps.clone(),
+        others: others.chain(shrinker.bench.others.clone()).collect(),
     }
 }

@@ -8,8 +8,8 @@ use super::record::Step;
 use super::rule::Tally;
 use super::setup::Setup;
 use super::trial::{Bench, Best, Shown, empty_step};
-use crate::executor::retention::remove;
 use crate::failure::Failure;
+use crate::trials::retention::remove;
 
 /// How often the whole is run.
 pub(super) const MEASURED: u32 = 3;
@@ -100,7 +100,7 @@ impl Bench {
         step: &mut Step,
         failed: &mut Vec<Best>,
     ) -> Result<(), Stop> {
-        let arguments = self.player.arguments(setup, &self.name).map_err(Stop::Failed)?;
+        let options = self.player.options(setup, &self.name).map_err(Stop::Failed)?;
         let (each, left) = (self.player.estimate(setup), self.player.left());
         let runs = if goal == Goal::Rate {
             MEASURED
@@ -110,7 +110,7 @@ impl Bench {
         self.progress.trying(&step.change, runs, each, left);
         // One pass rules a candidate out, because the next one or the original is then the cheaper way.
         while step.tally.of < runs && (goal == Goal::Rate || step.tally.failed == step.tally.of) {
-            let is_same = match self.run(setup, &arguments, Duration::ZERO, step) {
+            let is_same = match self.run(setup, &options, Duration::ZERO, step) {
                 Ok(Shown::Broken(results, folder)) => {
                     // Which kind of violation it was is looked at when all have ended.
                     let is_same = bugs

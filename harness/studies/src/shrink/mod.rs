@@ -50,16 +50,19 @@ use self::record::End;
 pub(crate) use self::setup::Setup;
 use self::start::Whole;
 use self::stored::Stored;
-use self::trial::{Bench, Trials};
+use self::trial::{Bench, Shrinker};
 use crate::bugs::choose_bug;
 use crate::config::Speed;
-use crate::executor::status::roughly;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::output::Print;
 use crate::store::{self, new_entry};
+use crate::trials::status::roughly;
+use crate::trials::{Kind, Trial};
 use crate::units::Span;
 use crate::utc::Utc;
+use serde::{Deserialize, Serialize};
 use splitbrain_runner::config::registry::Registry;
 
 /// Where the runs on trial are kept meanwhile, and other failures for good, in the folder of the result.
@@ -73,7 +76,7 @@ const LONG_WAIT: Duration = Duration::from_secs(10);
 const SUFFIX: &str = "-shrunk";
 
 /// What to make smaller.
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Serialize, Deserialize)]
 pub struct ShrinkOptions {
     /// Directory of a run with a violation, such as store/latest
     run: PathBuf,
@@ -129,7 +132,18 @@ impl ShrinkOptions {
         }
     }
 
-    /// Of a run, within so much time.
+    /// The trial with which a campaign shrinks the bug that `selector` names.
+    pub(crate) fn trial(run: PathBuf, selector: String, budget: Span, store: PathBuf) -> Result<Trial> {
+        let options = Self {
+            bug: Some(selector),
+            store: Some(store),
+            json: true,
+            ..Self::within(run, budget, Speed::Auto)
+        };
+        Trial::of(Kind::Shrink, &options)
+    }
+
+    /// The options for a run and a budget.
     pub(crate) fn within(run: PathBuf, time_limit: Span, speed: Speed) -> Self {
         Self {
             run,
@@ -150,7 +164,7 @@ impl ShrinkOptions {
 ///
 /// # Errors
 /// If it is no run that broke a claim, or cannot be run here.
-pub fn shrink(options: &ShrinkOptions, registry: &Registry) -> Result<Exit> {
+pub fn shrink(options: &ShrinkOptions, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     if options.times == Some(0) || options.time_limit.is_some_and(|budget| budget.0.is_zero()) {
         let name = if options.times == Some(0) {
             "runs"
@@ -196,7 +210,7 @@ pub fn shrink(options: &ShrinkOptions, registry: &Registry) -> Result<Exit> {
         );
         bench.progress.say(&output::wrap(&note, output::width()));
     }
-    look(options, &stored, &speeds, &folder, bench, registry).inspect_err(|_| tidy(&folder))
+    look(options, &stored, &speeds, &folder, bench, registry, print).inspect_err(|_| tidy(&folder))
 }
 
 /// The first smaller tests that shrinking this run would try. Their schedule files do not exist yet.
@@ -214,6 +228,7 @@ fn look(
     folder: &Path,
     mut bench: Bench,
     registry: &Registry,
+    print: Print<'_>,
 ) -> Result<Exit> {
     let measured = choose_speed(speeds, |speed| {
         let mut stored = stored.clone();
@@ -270,12 +285,16 @@ fn look(
         (rule::miss(tally.rate(), times) * 100.0).ceil(),
     );
     bench.progress.say(&output::wrap(&grounds, output::width()));
-    let mut trials = Trials::new(bench, bug, times, best, tally, options.keep_nodes);
-    let (end, failure) = try_smaller(&mut trials);
-    trials.bench.progress.finish();
-    let found = Found { trials, end, origin };
+    let mut shrinker = Shrinker::new(bench, bug, times, best, tally, options.keep_nodes);
+    let (end, failure) = try_smaller(&mut shrinker);
+    shrinker.bench.progress.finish();
+    let found = Found {
+        shrinker,
+        end,
+        origin,
+    };
     let shrunk = leave(stored, folder, &found, registry)?;
-    output::print(&match options.json {
+    print(&match options.json {
         true => serde_json::to_string(&shrunk).expect("a record is plain data") + "\n",
         false => {
             let run = crate::rerun::quoted(&folder.to_string_lossy());
@@ -290,15 +309,15 @@ fn look(
 }
 
 /// Makes it smaller. What is best then stands, or is the whole.
-fn try_smaller(trials: &mut Trials) -> (End, Option<Failure>) {
-    let mut ended = trials.shrink();
+fn try_smaller(shrinker: &mut Shrinker) -> (End, Option<Failure>) {
+    let mut ended = shrinker.shrink();
     if matches!(ended, Err(Stop::Budget)) {
         // For this a part of the budget was kept.
-        if let Err(stop) = trials.confirm() {
+        if let Err(stop) = shrinker.confirm() {
             ended = Err(stop);
         }
     }
-    trials.fall_back();
+    shrinker.fall_back();
     match ended {
         Ok(true) => (End::Minimal, None),
         Ok(false) => (End::Rounds, None),
@@ -317,7 +336,7 @@ fn choose_speed(
     mut measure: impl FnMut(Speed) -> std::result::Result<Option<Whole>, Stop>,
 ) -> std::result::Result<Option<Whole>, Stop> {
     let discard = |unused: Option<Whole>| {
-        unused.inspect(|it| crate::executor::retention::remove(&it.measured.best.folder));
+        unused.inspect(|it| crate::trials::retention::remove(&it.measured.best.folder));
     };
     let mut chosen: Option<Whole> = None;
     for speed in speeds {

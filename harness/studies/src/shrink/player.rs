@@ -7,12 +7,13 @@ use std::time::Duration;
 use splitbrain_reports::results::RunResults;
 
 use super::setup::Setup;
-use crate::executor::capacity::{batch_size, children_cpu_seconds};
-use crate::executor::retention::{remove, results_in, runs_in};
-use crate::executor::{Batches, Finished, Stored, run_command};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::options::Options;
 use crate::store::RunDirectory;
+use crate::trials::capacity::{batch_size, children_cpu_seconds};
+use crate::trials::retention::{remove, results_in, runs_in};
+use crate::trials::{Batches, Finished, Stored, Trial};
 
 /// What a run is thought to take beyond its load while none has ended: starting, healing, judging, drawing.
 const BEYOND_LOAD: Duration = Duration::from_secs(4);
@@ -42,7 +43,7 @@ pub(super) trait Play {
     ///
     /// # Errors
     /// [`Failure::Host`] if it cannot be written.
-    fn arguments(&mut self, setup: &Setup, name: &str) -> Result<Vec<String>>;
+    fn options(&mut self, setup: &Setup, name: &str) -> Result<Options>;
 
     /// Runs once. `reserve` is what must be left of the budget thereafter.
     ///
@@ -51,7 +52,7 @@ pub(super) trait Play {
     fn play(
         &mut self,
         setup: &Setup,
-        arguments: &[String],
+        options: &Options,
         reserve: Duration,
     ) -> std::result::Result<Played, Stop>;
 
@@ -80,7 +81,7 @@ pub(super) trait Play {
 
 /// Starts runs as children. Those of a repeated schedule mostly wait, so several run in parallel.
 pub(super) struct Player {
-    executor: Batches,
+    trials: Batches,
     /// The store of the runs.
     store: PathBuf,
     /// Of all runs together.
@@ -100,7 +101,7 @@ impl Player {
     pub(super) fn new(store: &Path, budget: Duration, recovery_wait: Duration) -> Result<Self> {
         fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
         Ok(Self {
-            executor: Batches::new(Some(budget))?,
+            trials: Batches::new(Some(budget))?,
             store: store.to_owned(),
             beyond_load: Duration::ZERO,
             recovery_wait,
@@ -111,17 +112,13 @@ impl Player {
         })
     }
 
-    /// Completes `jobs` runs with the same arguments.
-    fn run(&mut self, arguments: &[String], jobs: usize) -> std::result::Result<(), Stop> {
-        let mut commands = Vec::new();
-        for _ in 0..jobs {
-            let mut command = run_command().map_err(Stop::Failed)?;
-            command.args(arguments);
-            commands.push(command);
-        }
+    /// Completes `jobs` runs with the same options.
+    fn run(&mut self, options: &Options, jobs: usize) -> std::result::Result<(), Stop> {
+        let batch: Result<_> = (0..jobs).map(|_| Trial::run(options)).collect();
+        let batch = batch.map_err(Stop::Failed)?;
         let cpu_before = children_cpu_seconds();
-        let finished: Result<_> = self.executor.run_all(commands, jobs).into_iter().collect();
-        if let Some(exit) = self.executor.interrupted() {
+        let finished: Result<_> = self.trials.run_all(batch, jobs).into_iter().collect();
+        if let Some(exit) = self.trials.interrupted() {
             self.ready = finished.unwrap_or_default();
             return Err(Stop::Signal(exit));
         }
@@ -148,11 +145,11 @@ fn unpack(stored: Stored) -> (RunResults, PathBuf) {
 
 impl Play for Player {
     fn elapsed(&self) -> Duration {
-        self.executor.elapsed()
+        self.trials.elapsed()
     }
 
     fn left(&self) -> Duration {
-        self.executor.left()
+        self.trials.left()
     }
 
     fn runs(&self) -> u32 {
@@ -180,7 +177,7 @@ impl Play for Player {
         self.recovery_wait
     }
 
-    fn arguments(&mut self, setup: &Setup, name: &str) -> Result<Vec<String>> {
+    fn options(&mut self, setup: &Setup, name: &str) -> Result<Options> {
         let mut test = setup.original().clone();
         crate::system_files::keep_system(&mut test, &self.store)?;
         let mut file = None;
@@ -192,13 +189,13 @@ impl Play for Player {
         let mut options = setup.options(file);
         (options.name, options.store) = (Some(name.to_owned()), Some(self.store.clone()));
         options.system.clone_from(&test.options.system);
-        Ok(options.words())
+        Ok(options)
     }
 
     fn play(
         &mut self,
         setup: &Setup,
-        arguments: &[String],
+        options: &Options,
         reserve: Duration,
     ) -> std::result::Result<Played, Stop> {
         if self.ready.is_empty() {
@@ -207,7 +204,7 @@ impl Play for Player {
                 return Err(Stop::Budget);
             }
             let earlier = runs_in(&self.store);
-            self.run(arguments, jobs).inspect_err(|_| {
+            self.run(options, jobs).inspect_err(|_| {
                 // A run that is interrupted while it starts prints no results, and so does not name its directory.
                 runs_in(&self.store)
                     .iter()
@@ -216,8 +213,8 @@ impl Play for Player {
             })?;
         }
         let run = self.ready.pop().expect("at least one run was completed");
-        if run.exited_with(Exit::Usage) {
-            return Ok(Played::Refused(run.stderr()));
+        if run.was_rejected() {
+            return Ok(Played::Refused(run.failure().to_string()));
         }
         let (results, folder) = unpack(run.results("a run").map_err(Stop::Failed)?);
         self.runs += 1;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::record::Step;
-use crate::executor::status::{Status, roughly};
 use crate::output;
+use crate::trials::status::{Status, roughly};
 
 /// It has no status in tests.
 pub(super) struct Progress(Option<Status>);

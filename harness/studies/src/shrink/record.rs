@@ -11,9 +11,9 @@ use splitbrain_reports::results::RunResults;
 use super::rule::Tally;
 use super::target::Target;
 use crate::config::plan::Plan;
-use crate::executor::status::roughly;
 use crate::output::{self, Table, wrap};
 use crate::store::RunDirectory;
+use crate::trials::status::roughly;
 
 /// Stands for a size that a run does not have.
 const UNKNOWN: &str = "?";

@@ -9,8 +9,8 @@ use super::setup::Setup;
 use super::stored::Stored;
 use super::trial::Bench;
 use super::{diagnosis, episodes};
-use crate::executor::retention::remove;
 use crate::failure::Failure;
+use crate::trials::retention::remove;
 
 /// A schedule with at most this many faults is tried as it is before its episodes are repeated.
 const FEW_FAULTS: usize = 6;

@@ -7,7 +7,7 @@ use super::least::least;
 use super::player::Stop;
 use super::setup::LONG_RUN;
 use super::timeline::{Quiet, Timeline};
-use super::trial::Trials;
+use super::trial::Shrinker;
 use crate::units::Span;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
@@ -41,7 +41,7 @@ const RATES_OF_ONE_KEY: [f64; 2] = [200.0, 40.0];
 /// A rate that is less than this part lower is not worth its runs.
 const WORTH_SLOWER: f64 = 0.75;
 
-impl Trials {
+impl Shrinker {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
         if self.best.setup.is_repeated() && self.best.setup.has_triggers() {

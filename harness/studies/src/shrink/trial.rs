@@ -13,7 +13,8 @@ use super::record::{Other, Step};
 use super::rule::{self, Tally};
 use super::setup::Setup;
 use super::target::Target;
-use crate::executor::retention::{link_run, remove};
+use crate::options::Options;
+use crate::trials::retention::{link_run, remove};
 
 /// So many fresh runs mostly show whether the smallest stands.
 const FRESH_RUNS: u32 = 8;
@@ -73,11 +74,11 @@ impl Bench {
     pub(super) fn run(
         &mut self,
         setup: &Setup,
-        arguments: &[String],
+        options: &Options,
         reserve: Duration,
         step: &mut Step,
     ) -> Result<Shown, Stop> {
-        let (results, folder) = match self.player.play(setup, arguments, reserve)? {
+        let (results, folder) = match self.player.play(setup, options, reserve)? {
             Played::Judged(results, folder) => (results, folder),
             Played::Refused(why) => return Ok(Shown::Impossible(why)),
         };
@@ -171,7 +172,7 @@ fn preserve(run: &Path) -> PathBuf {
 }
 
 /// Smaller runs of one bug.
-pub(super) struct Trials {
+pub(super) struct Shrinker {
     pub(super) bench: Bench,
     pub(super) bug: Bug,
     /// How often the whole failed again.
@@ -192,7 +193,7 @@ pub(super) struct Trials {
     pub(super) passed: BTreeSet<String>,
 }
 
-impl Trials {
+impl Shrinker {
     /// From a whole that failed again so often.
     pub(super) fn new(
         bench: Bench,
@@ -234,9 +235,9 @@ impl Trials {
             return Ok(false);
         }
         let bench = &mut self.bench;
-        let arguments = bench
+        let options = bench
             .player
-            .arguments(candidate, &bench.name)
+            .options(candidate, &bench.name)
             .map_err(Stop::Failed)?;
         let (each, left) = (bench.player.estimate(candidate), bench.player.left());
         bench
@@ -246,7 +247,7 @@ impl Trials {
         let mut tally = Tally::default();
         let mut last = None;
         let taken = rule::fails(self.times, &mut tally, || {
-            self.once(candidate, &arguments, &mut step, &mut last)
+            self.once(candidate, &options, &mut step, &mut last)
         });
         self.bench.discard(Some(&self.bug));
         step.tally = tally;
@@ -277,24 +278,24 @@ impl Trials {
     fn once(
         &mut self,
         setup: &Setup,
-        arguments: &[String],
+        options: &Options,
         step: &mut Step,
         last: &mut Option<Best>,
     ) -> Result<bool, Stop> {
         let reserve = self.reserve(setup);
-        self.once_with(setup, arguments, reserve, step, last)
+        self.once_with(setup, options, reserve, step, last)
     }
 
     /// Runs it once; whether it failed as the whole did. `last` is then the run, in place of the one before.
     pub(super) fn once_with(
         &mut self,
         setup: &Setup,
-        arguments: &[String],
+        options: &Options,
         reserve: Duration,
         step: &mut Step,
         last: &mut Option<Best>,
     ) -> Result<bool, Stop> {
-        match self.bench.run(setup, arguments, reserve, step)? {
+        match self.bench.run(setup, options, reserve, step)? {
             Shown::Broken(results, folder) if self.bug.is_in(&results) => {
                 self.bench.note_others(&results, &folder, Some(&self.bug));
                 last.iter().for_each(|last| remove(&last.folder));

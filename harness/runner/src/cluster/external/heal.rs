@@ -8,17 +8,17 @@ use super::{External, Pending};
 use crate::config::registry::Registry;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::output;
+use crate::output::Print;
 use crate::store::{RunDirectory, secrets};
 
 /// Heals the faults that a run left in an existing cluster. Without `is_allowed`, it only shows the commands.
 ///
 /// # Errors
 /// [`Failure::Usage`] if there are any and `is_allowed` is false, and [`Failure::Host`] if one fails.
-pub fn heal(run: &Path, is_allowed: bool, registry: &Registry) -> Result<Exit> {
+pub fn heal(run: &Path, is_allowed: bool, registry: &Registry, print: Print<'_>) -> Result<Exit> {
     let run = RunDirectory::open(run)?;
     let Some(pending) = Pending::read(run.path())? else {
-        output::print("the run left no fault to heal\n");
+        print("the run left no fault to heal\n");
         return Ok(Exit::Pass);
     };
     let injections = pending.injections();
@@ -32,7 +32,7 @@ pub fn heal(run: &Path, is_allowed: bool, registry: &Registry) -> Result<Exit> {
         let commands = [tasks.heal, tasks.confirm]
             .map(|task| external.script(&task))
             .join("\n  ");
-        output::print(&format!(
+        print(&format!(
             "the {} of {}:\n  {commands}\n",
             injection.name,
             Node(injection.node)
@@ -46,6 +46,6 @@ pub fn heal(run: &Path, is_allowed: bool, registry: &Registry) -> Result<Exit> {
     let healed = external.heal_all();
     secrets::erase(&run).map_err(|error| crate::failure::host("removing secrets from the logs", &error))?;
     healed?;
-    output::print("all faults are healed\n");
+    print("all faults are healed\n");
     Ok(Exit::Pass)
 }

@@ -20,7 +20,7 @@ use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{KeyDistribution, Spacing, Weights};
 
 /// The options of a run. `None` and an empty list mean that an option is not set.
-#[derive(Args, Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 pub struct Options {
     /// System to test: a name from `list systems`, or a system file [default: raft]
@@ -151,7 +151,11 @@ pub struct Options {
         hide_env = true,
         help_heading = "Load"
     )]
-    #[serde(deserialize_with = "weights")]
+    #[serde(
+        deserialize_with = "weights",
+        serialize_with = "as_text",
+        skip_serializing_if = "Option::is_none"
+    )]
     pub mix: Option<Weights>,
     /// Percentage of clients that only read [default: 50]
     #[arg(
@@ -495,4 +499,9 @@ pub struct ShownLogs {
 pub(crate) fn weights<'de, D: serde::Deserializer<'de>>(input: D) -> Result<Option<Weights>, D::Error> {
     let text = String::deserialize(input)?;
     text.parse().map(Some).map_err(serde::de::Error::custom)
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference")]
+fn as_text<S: serde::Serializer>(mix: &Option<Weights>, output: S) -> Result<S::Ok, S::Error> {
+    mix.map(|it| it.to_string()).serialize(output)
 }

@@ -245,9 +245,9 @@ impl Builds {
         named
     }
 
-    /// The option that gives a run the label.
-    pub(crate) fn label_option(&self) -> Option<String> {
-        self.label.as_ref().map(|label| format!("--build={label}"))
+    /// The label that the user has given them.
+    pub(crate) fn label(&self) -> Option<String> {
+        self.label.clone()
     }
 }
 

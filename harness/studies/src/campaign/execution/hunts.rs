@@ -1,7 +1,6 @@
-//! The units that are hunts: their commands, and their results in the form of a run's.
+//! The units that are hunts: their trials, and their results in the form of a run's.
 
 use std::path::Path;
-use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -17,13 +16,14 @@ use crate::campaign::planning::hunts::HUNT_MIN;
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::event::Event;
 use crate::config::draw_seed;
-use crate::executor::retention::results_in;
-use crate::executor::status::roughly;
-use crate::executor::{Batches, Finished, parse_json, this_program};
 use crate::exit::Exit;
-use crate::failure::{Failure, Result};
+use crate::failure::Result;
 use crate::hunt::untested::UNTESTED_FAULTS;
-use crate::store::RunDirectory;
+use crate::trials::RunSummary;
+use crate::trials::retention::results_in;
+use crate::trials::retention::runs_below;
+use crate::trials::status::roughly;
+use crate::trials::{Batches, Finished, Trial};
 use crate::units::Span;
 use crate::{hunt, output};
 use splitbrain_runner::config::registry::Registry;
@@ -37,47 +37,47 @@ pub(super) fn keeps_going(unit: &Unit) -> bool {
 }
 
 impl Tracker<'_> {
-    /// The command of a hunt. `time` is its budget, unless the plan states one.
-    pub(super) fn hunt_command(&self, unit: &Unit, seed: u64, time: Duration) -> Result<Command> {
-        let mut command = this_program()?;
-        command
-            .args(["hunt", "--json", "--no-simulator", &format!("--seed={seed}")])
-            .args(unit.arguments.iter().filter(|it| !it.starts_with("--seed=")))
-            .args(keeps_going(unit).then_some("--keep-going"))
-            .args(self.builds.label_option())
-            .arg("--store")
-            .arg(self.directory.store(unit))
-            .arg("--corpus")
-            .arg(self.directory.corpus(unit)?);
+    /// The trial of a hunt. `time` is its budget, unless the plan states one.
+    pub(super) fn hunt(&self, unit: &Unit, seed: u64, time: Duration) -> Result<Trial> {
+        let mut hunt = hunt::InCampaign {
+            seed,
+            keep_going: keeps_going(unit),
+            build: self.builds.label(),
+            store: self.directory.store(unit),
+            corpus: self.directory.corpus(unit)?,
+            budgets: None,
+            known_bugs: Vec::new(),
+        };
         if unit.is_open_ended() {
-            let (store, known) = (
-                self.directory.store(unit),
-                self.ledger()?.measured_bugs(unit.product()),
-            );
-            std::fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
-            let path = store.join("known-bugs.json");
-            RunDirectory::write(&path, &serde_json::to_vec(&known).expect("they are plain data"))?;
-            let [time, shortened] =
-                [time, time - INVESTIGATION_MAX.min(time / 2)].map(|it| Span::seconds(it.as_secs()));
-            command.args([
-                format!("--budget={time}"),
-                format!("--budget-after-finding={shortened}"),
-            ]);
-            command.arg("--known-bugs").arg(path);
-            output::note(&format!("hunting in {} for {}", unit.system, roughly(time.0)));
+            let budgets = [time, time - INVESTIGATION_MAX.min(time / 2)];
+            hunt.budgets = Some(budgets.map(|it| Span::seconds(it.as_secs())));
+            hunt.known_bugs = self.ledger()?.measured_bugs(unit.product());
+            output::note(&format!("hunting in {} for {}", unit.system, roughly(time)));
         }
-        Ok(command)
+        hunt.trial(&unit.arguments)
     }
 
-    /// Records the runs of a hunt that had no finding.
-    pub(super) fn add_clean_runs_of_hunt(&self, unit: &Unit, output: &Output) -> Result<()> {
-        #[derive(Deserialize)]
-        struct Counted {
+    /// Records the runs of a hunt, and what those without a finding have checked.
+    pub(super) fn add_runs_of_hunt(&self, unit: &Unit, child: &Finished) -> Result<()> {
+        #[derive(Default, Deserialize)]
+        struct Runs {
             clean_runs: Vec<(Checks, u32)>,
+            executed_runs: Vec<RunSummary>,
         }
-        let runs = parse_json::<Counted>(&output.stdout).map(|it| it.clean_runs);
+        let Runs {
+            clean_runs,
+            mut executed_runs,
+        } = child.reply().unwrap_or_default();
+        // A hunt moves the runs that it keeps, and gives each run its own seed.
+        for run in runs_below(&self.directory.store(unit)) {
+            let seed = results_in(&run).map(|it| it.seed);
+            if let Some(summary) = executed_runs.iter_mut().find(|it| Some(it.seed) == seed) {
+                summary.run = self.relative(&run);
+            }
+        }
+        self.add_runs(unit, executed_runs)?;
         // A hunt that is resumed or continued adds other runs.
-        self.add_clean_runs(unit, draw_seed(), runs.unwrap_or_default())
+        self.add_clean_runs(unit, draw_seed(), clean_runs)
     }
 
     /// Records a further part of a hunt, whose unit already has its record.
@@ -87,7 +87,7 @@ impl Tracker<'_> {
         child: &Finished,
         registry: &Registry,
     ) -> Result<Option<RunResults>> {
-        let results = results(unit, &child.output);
+        let results = results(unit, child);
         if let Err(failure) = self.builds.verify(&Target::of(unit), self.plan, registry) {
             let store = self.directory.store(unit);
             results
@@ -97,10 +97,7 @@ impl Tracker<'_> {
         }
         let errors = match &results {
             None if child.was_interrupted => Vec::new(),
-            None => vec![format!(
-                "the hunt produced no results; its output: {}",
-                child.stderr()
-            )],
+            None => vec![format!("the hunt produced no results: {}", child.failure())],
             Some(it) if it.verdict == RunVerdict::HarnessError && it.assessment.findings.is_empty() => {
                 vec![it.reason.clone()]
             }
@@ -113,7 +110,7 @@ impl Tracker<'_> {
             self.add_gap(unit, unexplained_gap(results))?;
             self.add_limits(&unit.system, limits_of_continuation(&results.assessment))?;
         }
-        self.add_clean_runs_of_hunt(unit, &child.output)?;
+        self.add_runs_of_hunt(unit, child)?;
         self.add_unfinished_hunt(unit, results.as_ref(), registry)
             .map(|()| results)
     }
@@ -122,11 +119,11 @@ impl Tracker<'_> {
     pub(super) fn continue_hunt(&mut self, unit: &Unit, registry: &Registry) -> Result<Interruption> {
         while let Some(time) = self.budget.left().filter(|it| *it >= HUNT_MIN) {
             self.directory.check_room()?;
-            let (seed, mut executor) = (draw_seed(), Batches::new(None)?);
-            let child = executor.run(self.hunt_command(unit, seed, time)?)?;
+            let (seed, mut trials) = (draw_seed(), Batches::new(None)?);
+            let child = trials.run(self.hunt(unit, seed, time)?)?;
             let results = self.add_continuation(unit, &child, registry)?;
-            let mut interruption = executor.interrupted();
-            drop(executor);
+            let mut interruption = trials.interrupted();
+            drop(trials);
             if interruption.is_none() {
                 interruption = self.follow_up(registry)?;
             }
@@ -183,7 +180,7 @@ fn errors(record: &hunt::Record) -> impl Iterator<Item = String> {
 }
 
 /// The results of a hunt as those of a unit. With a finding, they are based on the run that showed it.
-pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
+pub(crate) fn results(unit: &Unit, child: &Finished) -> Option<RunResults> {
     #[derive(Deserialize)]
     struct Observed {
         #[serde(default)]
@@ -191,11 +188,11 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
         #[serde(default)]
         interrupted: bool,
     }
-    let record: hunt::Record = parse_json(&output.stdout)?;
+    let record: hunt::Record = child.reply()?;
     let Observed {
         mut assessment,
         interrupted,
-    } = parse_json(&output.stdout)?;
+    } = child.reply()?;
     for finding in assessment
         .findings
         .iter_mut()
@@ -205,7 +202,7 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
     }
     let signals = [Exit::Interrupted, Exit::Terminated].map(|exit| Some(i32::from(exit.code())));
     // The exit code of a finding takes precedence over that of a signal.
-    let was_interrupted = interrupted || signals.contains(&output.status.code());
+    let was_interrupted = interrupted || signals.contains(&child.output.status.code());
     let found = record
         .found
         .as_ref()
@@ -263,7 +260,7 @@ pub(crate) fn results(unit: &Unit, output: &Output) -> Option<RunResults> {
 #[cfg(test)]
 mod tests {
     use std::os::unix::process::ExitStatusExt as _;
-    use std::process::ExitStatus;
+    use std::process::{ExitStatus, Output};
 
     use super::*;
     use crate::campaign::planning::hunts::tests::plan;
@@ -292,7 +289,7 @@ mod tests {
                 stdout: serde_json::to_vec(&record).unwrap(),
                 stderr: Vec::new(),
             };
-            results(&unit, &output).unwrap().verdict
+            results(&unit, &finished(output)).unwrap().verdict
         };
         assert_eq!(verdict(3, false, 0), RunVerdict::Pass);
         assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
@@ -317,7 +314,11 @@ mod tests {
                 stderr: Vec::new(),
             };
             assert_eq!(
-                results(&plan.units[2], &output).unwrap().assessment.gaps.len(),
+                results(&plan.units[2], &finished(output))
+                    .unwrap()
+                    .assessment
+                    .gaps
+                    .len(),
                 gaps
             );
         }
@@ -356,7 +357,7 @@ mod tests {
             stdout: json.to_string().into_bytes(),
             stderr: Vec::new(),
         };
-        let results = results(&plan.units[2], &output).unwrap();
+        let results = results(&plan.units[2], &finished(output)).unwrap();
         assert!(results.assessment.findings[0].confirmed);
         assert_eq!(results.assessment.errors, ["other: the disk is full"]);
         assert!(!results.reason.contains("unconfirmed"), "{}", results.reason);
@@ -392,7 +393,18 @@ mod tests {
                 stdout: json.to_string().into_bytes(),
                 stderr: Vec::new(),
             };
-            assert_eq!(results(&plan.units[2], &output).unwrap().interrupted, interrupted);
+            assert_eq!(
+                results(&plan.units[2], &finished(output)).unwrap().interrupted,
+                interrupted
+            );
+        }
+    }
+
+    fn finished(output: Output) -> Finished {
+        Finished {
+            output,
+            duration: Duration::ZERO,
+            was_interrupted: false,
         }
     }
 }

@@ -12,12 +12,14 @@ use super::tracker::{Interruption, Tracker};
 use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
 use crate::campaign::storage::event::{Event, Investigated};
 use crate::campaign::tracking::{Bug, Reproducer, State};
-use crate::executor::retention::{results_in, runs_below};
-use crate::executor::{Finished, parse_json, this_program};
 use crate::failure::Result;
 use crate::output;
+use crate::shrink::ShrinkOptions;
 use crate::shrink::first_trials;
 use crate::shrink::record::{End, Shrunk};
+use crate::trials::Finished;
+use crate::trials::retention::{results_in, runs_below};
+use crate::units::Span;
 use splitbrain_runner::config::registry::Registry;
 
 /// Shrinking may take as long as this many runs, or as the second number if the campaign has no budget.
@@ -197,7 +199,7 @@ impl Tracker<'_> {
             match next.filter(|_| !is_measured && pool.interrupted().is_none()) {
                 Some(at) if pool.has_room() => {
                     let test = &all[at].test;
-                    pool.start(at, self.command(test, &test.target, &case.bug.id)?)?;
+                    pool.start(at, self.repetition(test, &test.target, &case.bug.id)?)?;
                     all[at].started += 1;
                 }
                 None if pool.running() == 0 => return Ok(()),
@@ -222,10 +224,9 @@ impl Tracker<'_> {
             if child.was_interrupted {
                 return Ok(());
             }
-            let output = output::shortened(&child.stderr());
-            let summary = format!(
-                "a repetition of a bug's test produced no results; fix the error in its output: {output}"
-            );
+            let output = output::shortened(&child.failure().to_string());
+            let summary =
+                format!("a repetition of a bug's test produced no results; fix this error: {output}");
             return self.add_warning("no-results", summary, &self.store_of(&bug.id));
         };
         let (build, found) = (self.builds.of(target), Occurrence::all(&run.results));
@@ -292,20 +293,18 @@ impl Tracker<'_> {
             case.occurrence.title()
         ));
         let (target, store) = (&case.original.target, self.store_of(&case.bug.id));
-        let mut command = this_program()?;
-        command
-            .args(["shrink", "--json"])
-            .arg(
-                self.directory
-                    .path()
-                    .join(result.example.as_deref().unwrap_or(case.run)),
-            )
-            .arg(format!("--bug={}", case.occurrence.selector()))
-            .arg(format!("--budget={}s", budget.as_secs()))
-            .arg("--store")
-            .arg(&store);
+        let run = self
+            .directory
+            .path()
+            .join(result.example.as_deref().unwrap_or(case.run));
+        let trial = ShrinkOptions::trial(
+            run,
+            case.occurrence.selector(),
+            Span::seconds(budget.as_secs()),
+            store.clone(),
+        )?;
         let before = runs_below(&store);
-        pool.start(0, command)?;
+        pool.start(0, trial)?;
         let child = loop {
             if let Some((_, child)) = pool.next() {
                 break child?;
@@ -321,7 +320,7 @@ impl Tracker<'_> {
             }
         }
         is_same_build?;
-        let shrunk = parse_json::<Shrunk>(&child.output.stdout);
+        let shrunk = child.reply::<Shrunk>();
         let Some((results, shrunk)) = shrunk.and_then(|it| Some((results_in(&it.run)?, it))) else {
             return Ok(());
         };

@@ -1,13 +1,13 @@
 //! Executes replays and repetitions in parallel while CPUs are idle, as a hunt does with its runs.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::campaign::planning::plan::Plan;
-use crate::executor::capacity::Admission;
-use crate::executor::{Executor, Finished, Priority};
 use crate::exit::Exit;
 use crate::failure::Result;
+use crate::trials::Trial;
+use crate::trials::capacity::Admission;
+use crate::trials::{Finished, Priority, Trials};
 use splitbrain_runner::config::registry::Registry;
 
 /// How often the pool checks whether another run can start.
@@ -53,7 +53,7 @@ impl Budget {
 
 /// The running children of one phase, each with a `T` that identifies it.
 pub(super) struct Pool<T> {
-    executor: Executor<T>,
+    trials: Trials<T>,
     admission: Admission,
 }
 
@@ -72,22 +72,22 @@ impl<T: Send + 'static> Pool<T> {
             .filter_map(|it| registry.system(&it.to_string_lossy()).ok());
         let is_shared = systems.into_iter().any(|it| it.spec().is_external());
         Ok(Self {
-            executor: Executor::new(budget.left())?,
+            trials: Trials::new(budget.left())?,
             admission: Admission::new(is_shared.then_some(1), false),
         })
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        self.executor.elapsed()
+        self.trials.elapsed()
     }
 
     pub(super) fn running(&self) -> usize {
-        self.executor.running()
+        self.trials.running()
     }
 
     /// The exit code of the first signal, if there was one.
     pub(super) fn interrupted(&self) -> Option<Exit> {
-        self.executor.interrupted()
+        self.trials.interrupted()
     }
 
     /// Whether another run may start. It leaves much of the CPU time idle, because a starved run is inconclusive.
@@ -95,15 +95,15 @@ impl<T: Send + 'static> Pool<T> {
         self.interrupted().is_none() && self.admission.admits(self.running(), START, true, &[])
     }
 
-    pub(super) fn start(&mut self, tag: T, command: Command) -> Result<()> {
-        self.executor.start(tag, command, Priority::Normal).map(drop)
+    pub(super) fn start(&mut self, tag: T, trial: Trial) -> Result<()> {
+        self.trials.start(tag, trial, Priority::Normal).map(drop)
     }
 
     /// A child that has exited, unless none does so soon.
     pub(super) fn next(&mut self) -> Option<(T, Result<Finished>)> {
-        if self.executor.overtime() > OVERTIME {
-            self.executor.interrupt();
+        if self.trials.overtime() > OVERTIME {
+            self.trials.interrupt();
         }
-        self.executor.next(POLL)
+        self.trials.next(POLL)
     }
 }

@@ -7,8 +7,8 @@ use splitbrain_reports::results::RunVerdict;
 use crate::campaign::output::formats::title;
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
-use crate::executor::status::Status;
 use crate::output;
+use crate::trials::status::Status;
 
 /// Shows the progress of a shard.
 pub(crate) struct Progress {

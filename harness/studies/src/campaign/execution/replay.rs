@@ -11,9 +11,9 @@ use crate::bugs::{Occurrence, Replay};
 use crate::campaign::storage::event::{Event, Replayed};
 use crate::campaign::tracking::{Bug, Clues, Ledger, Reproducer, State, TargetId};
 use crate::config::draw_seed;
-use crate::executor::Finished;
 use crate::failure::Result;
 use crate::output;
+use crate::trials::Finished;
 use splitbrain_runner::config::registry::Registry;
 
 /// The most replays of one bug on one target in one nightly run. Clean replays add up over nightly runs.
@@ -57,14 +57,14 @@ impl Tracker<'_> {
                 .filter(|_| pool.interrupted().is_none())
             {
                 Some((bug, target, reproducer)) if pool.has_room() => {
-                    let command = self.command(reproducer, ledger.target(target), &bug.id)?;
+                    let trial = self.repetition(reproducer, ledger.target(target), &bug.id)?;
                     let (bug, reproducer) = (bug.id.clone(), reproducer.id());
                     running.push(Running {
                         bug,
                         target,
                         reproducer,
                     });
-                    pool.start(running[running.len() - 1].clone(), command)?;
+                    pool.start(running[running.len() - 1].clone(), trial)?;
                 }
                 None if running.is_empty() => break,
                 _ => {}
@@ -135,7 +135,7 @@ impl Tracker<'_> {
             }
             None => (
                 Replay::Inconclusive,
-                format!("the reproducer cannot run: {}", child.stderr()),
+                format!("the reproducer cannot run: {}", child.failure()),
             ),
         };
         if child.was_interrupted && outcome != Replay::Failed {

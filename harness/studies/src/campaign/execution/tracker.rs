@@ -1,7 +1,6 @@
 //! Records what the runs of a shard observe, as the events from which the state of the bugs is derived.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use splitbrain_reports::assessment::{FindingKind, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
@@ -19,11 +18,14 @@ use crate::campaign::storage::event::{CleanRuns, Event, Found};
 use crate::campaign::storage::results::Night;
 use crate::campaign::storage::setup::Setup;
 use crate::campaign::tracking::{Bug, Ledger, Reproducer};
-use crate::executor::Finished;
-use crate::executor::retention::{results_in, runs_below};
 use crate::exit::Exit;
 use crate::failure::Result;
+use crate::options::Options;
 use crate::store::compaction::{self, Keep};
+use crate::trials::Finished;
+use crate::trials::RunSummary;
+use crate::trials::Trial;
+use crate::trials::retention::{results_in, runs_below};
 use splitbrain_runner::config::registry::Registry;
 
 /// Why the findings of a run belong to no build.
@@ -93,6 +95,15 @@ impl<'a> Tracker<'a> {
         }
         let unit = unit.id.clone();
         Event::Clean(CleanRuns { unit, nonce, runs }).store(self.directory)
+    }
+
+    /// Records the runs of a hunt or a comparison.
+    pub(super) fn add_runs(&self, unit: &Unit, runs: Vec<RunSummary>) -> Result<()> {
+        if runs.is_empty() {
+            return Ok(());
+        }
+        let unit = unit.id.clone();
+        Event::Runs { unit, runs }.store(self.directory)
     }
 
     /// Records the limits and the bugs of a unit that has ended with these results.
@@ -292,14 +303,19 @@ impl<'a> Tracker<'a> {
         result
     }
 
-    /// The command of one run of a reproducer, for the bug with this ID.
-    pub(super) fn command(&self, reproducer: &Reproducer, target: &Target, bug: &str) -> Result<Command> {
+    /// One run of a reproducer, for the bug with this ID.
+    pub(super) fn repetition(&self, reproducer: &Reproducer, target: &Target, bug: &str) -> Result<Trial> {
         self.directory.check_room()?;
-        let mut command = reproducer.command(target, &self.store_of(bug))?;
-        command
-            .arg(format!("--name={}", self.plan.header.campaign))
-            .args(self.builds.label_option());
-        Ok(command)
+        self.trial(reproducer.run_options(target, &self.store_of(bug))?)
+    }
+
+    /// A run with the campaign's name and the label of its build.
+    pub(super) fn trial(&self, options: Options) -> Result<Trial> {
+        Trial::run(&Options {
+            name: Some(self.plan.header.campaign.clone()),
+            build: self.builds.label(),
+            ..options
+        })
     }
 
     /// The store for the runs that concern one bug.

@@ -18,12 +18,14 @@ use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::{CampaignDirectory, Claimed};
 use crate::campaign::storage::event::Event;
 use crate::campaign::storage::record::{Circumstances, Record};
-use crate::executor::retention::results_in;
-use crate::executor::status::roughly;
-use crate::executor::{Executor, Finished, Priority, run_command};
+use crate::campaign::tracking::stored_options;
 use crate::failure::Result;
+use crate::options::Options;
 use crate::output;
 use crate::store::compaction::{self, Keep};
+use crate::trials::retention::results_in;
+use crate::trials::status::roughly;
+use crate::trials::{Finished, Priority, Trials};
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
 
@@ -60,7 +62,7 @@ struct Shard<'a, 'b> {
     shortened_hunt: Option<&'a Unit>,
     /// The positions in the plan of the units to run.
     queue: VecDeque<usize>,
-    executor: Executor<Running>,
+    trials: Trials<Running>,
     /// When each running unit began, by its position.
     since: BTreeMap<usize, Instant>,
     estimate: Estimate,
@@ -95,7 +97,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             jobs: options.jobs.max(1),
             progress: Progress::start(queue.len() + finished.len(), finished.len()),
             queue,
-            executor: Executor::new(tracker.budget.left())?,
+            trials: Trials::new(tracker.budget.left())?,
             since: BTreeMap::new(),
             estimate,
             shortened_hunt: None,
@@ -105,7 +107,7 @@ impl<'a, 'b> Shard<'a, 'b> {
 
     /// The time for the next open-ended hunt. The remaining units are all such hunts, and share the budget.
     fn hunt_time(&self) -> Duration {
-        self.executor.left() / (self.queue.len() + 1).div_ceil(self.jobs) as u32
+        self.trials.left() / (self.queue.len() + 1).div_ceil(self.jobs) as u32
     }
 
     fn fits(&self, unit: &Unit) -> bool {
@@ -119,7 +121,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             .total
             .filter(|_| self.tracker.has_new_bug)
             .unwrap_or_default();
-        self.estimate.of(unit) <= self.executor.left().saturating_sub(reserved / RESERVED_PART)
+        self.estimate.of(unit) <= self.trials.left().saturating_sub(reserved / RESERVED_PART)
     }
 
     fn run(&mut self, registry: &Registry) -> Result<Interruption> {
@@ -134,9 +136,9 @@ impl<'a, 'b> Shard<'a, 'b> {
         // After an error, no unit starts, but the results of the running ones are stored.
         let mut failure = None;
         loop {
-            while self.executor.running() < self.jobs
+            while self.trials.running() < self.jobs
                 && failure.is_none()
-                && self.executor.interrupted().is_none()
+                && self.trials.interrupted().is_none()
             {
                 let Some(place) = self.queue.pop_front() else {
                     break;
@@ -158,7 +160,7 @@ impl<'a, 'b> Shard<'a, 'b> {
                 }
             }
             self.show_progress();
-            let Some((ended, child)) = self.executor.next(Duration::MAX) else {
+            let Some((ended, child)) = self.trials.next(Duration::MAX) else {
                 break;
             };
             self.since.remove(&ended.place);
@@ -182,7 +184,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             let units = output::plural(of_others, "unit");
             output::note(&format!("{units} left to another process, which is running them"));
         }
-        Ok(self.executor.interrupted())
+        Ok(self.trials.interrupted())
     }
 
     /// Starts a unit, unless it has finished. Returns false if another process is running it.
@@ -200,24 +202,19 @@ impl<'a, 'b> Shard<'a, 'b> {
             return Ok(true);
         }
         self.directory.check_room()?;
-        let command = if unit.is_search {
-            self.tracker.hunt_command(unit, unit.seed, self.hunt_time())?
-        } else {
-            let mut command = run_command()?;
-            command
-                .args(&unit.arguments)
-                .args(self.tracker.builds.label_option())
-                .arg(format!("--name={}", self.plan.header.campaign))
-                .arg("--store")
-                .arg(self.directory.store(unit));
-            command
+        let trial = match unit.is_search {
+            true => self.tracker.hunt(unit, unit.seed, self.hunt_time())?,
+            false => self.tracker.trial(Options {
+                store: Some(self.directory.store(unit)),
+                ..stored_options(&unit.arguments)?
+            })?,
         };
         let running = Running {
             place,
             started: Utc::now().compact(),
             _claimed: claimed,
         };
-        self.executor.start(running, command, Priority::Normal)?;
+        self.trials.start(running, trial, Priority::Normal)?;
         self.since.insert(place, Instant::now());
         Ok(true)
     }
@@ -267,7 +264,7 @@ impl<'a, 'b> Shard<'a, 'b> {
         let unit = &plan.units[ended.place];
         let jobs = if unit.is_open_ended() { 1 } else { self.jobs };
         let results = match unit.is_search {
-            true => hunts::results(unit, &child.output),
+            true => hunts::results(unit, child),
             false => child.stored().map(|stored| stored.results),
         };
         let verdict = results.as_ref().map(|results| results.verdict);
@@ -306,7 +303,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             return Err(failure);
         }
         if unit.is_search {
-            self.tracker.add_clean_runs_of_hunt(unit, &child.output)?;
+            self.tracker.add_runs_of_hunt(unit, child)?;
         }
         if is_unfinished_hunt {
             return self.leave_unfinished(unit, results.as_ref(), registry);
@@ -333,11 +330,11 @@ impl<'a, 'b> Shard<'a, 'b> {
         let record = match &results {
             Some(results) => Record::of(self.plan, unit, results, at),
             None => {
-                let stderr = child.stderr();
+                let failure = child.failure();
                 Record::without_results(
                     self.plan,
                     unit,
-                    &format!("the run produced no results; its output: {stderr}"),
+                    &format!("the run produced no results: {failure}"),
                     at,
                 )
             }
@@ -379,10 +376,10 @@ impl<'a, 'b> Shard<'a, 'b> {
 
     fn show_progress(&mut self) {
         if self.units_left().any(Unit::is_open_ended) {
-            let estimate = format!("about {} left", roughly(self.executor.left()));
+            let estimate = format!("about {} left", roughly(self.trials.left()));
             return self
                 .progress
-                .show(self.executor.running(), self.queue.len(), &estimate);
+                .show(self.trials.running(), self.queue.len(), &estimate);
         }
         let left = self.estimate.of_all(self.units_left(), self.jobs);
         // The running units have done a part of their work.
@@ -392,7 +389,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             .map(|(place, begun)| begun.elapsed().min(self.estimate.of(&self.plan.units[*place])))
             .sum();
         let left = left.map(|left| left.saturating_sub(done.div_f64(self.jobs as f64)));
-        let budget = self.executor.left();
+        let budget = self.trials.left();
         let estimate = match left {
             None => "no estimate yet".to_owned(),
             Some(left) if left > budget => format!(
@@ -403,7 +400,7 @@ impl<'a, 'b> Shard<'a, 'b> {
             Some(left) => format!("about {} left", roughly(left)),
         };
         self.progress
-            .show(self.executor.running(), self.queue.len(), &estimate);
+            .show(self.trials.running(), self.queue.len(), &estimate);
     }
 }
 

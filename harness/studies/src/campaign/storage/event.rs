@@ -18,6 +18,7 @@ use crate::campaign::storage::directory::{CampaignDirectory, write_durably};
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::Reproducer;
 use crate::failure::{Failure, Result};
+use crate::trials::RunSummary;
 
 /// One observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -38,6 +39,11 @@ pub(crate) enum Event {
         number: usize,
         bug: String,
         duplicate_of: Option<String>,
+    },
+    /// The runs of a hunt, or those of one system in a comparison.
+    Runs {
+        unit: String,
+        runs: Vec<RunSummary>,
     },
     Clean(CleanRuns),
     Found(Found),

@@ -20,5 +20,5 @@ pub(super) use attribution::Clues;
 pub(super) use bug::{Bug, State, StoredRun};
 pub use closing::close;
 pub(super) use ledger::Ledger;
-pub(super) use reproducer::Reproducer;
+pub(super) use reproducer::{Reproducer, stored_options};
 pub(super) use targets::{TargetId, TargetNames};

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +15,6 @@ use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::{Unit, sha256};
 use crate::config::options::Options;
 use crate::config::plan::Plan;
-use crate::executor::run_command;
 use crate::failure::{Failure, Result};
 use crate::rerun;
 use crate::shrink::Setup;
@@ -188,21 +186,16 @@ impl Reproducer {
         [&self.arguments[..], &self.defaults].concat()
     }
 
-    /// The command that runs it against `target`, in `store`.
-    pub(crate) fn command(&self, target: &Target, store: &Path) -> Result<Command> {
-        let mut command = run_command()?;
-        command
-            .args(target.arguments())
-            .args(target.others(&self.options()))
-            .arg("--store")
-            .arg(store);
+    /// The options that run it against `target`, in `store`.
+    pub(crate) fn run_options(&self, target: &Target, store: &Path) -> Result<Options> {
+        let mut options = stored_options(&[target.arguments(), &target.others(&self.options())].concat())?;
+        options.store = Some(store.to_owned());
         if let Some(schedule) = &self.schedule {
-            let path = store.join(format!("{}.toml", self.id()));
+            let path = options.schedule.insert(store.join(format!("{}.toml", self.id())));
             std::fs::create_dir_all(store).map_err(|error| Failure::not_writable(store, &error))?;
-            RunDirectory::write(&path, schedule.as_bytes())?;
-            command.arg("--schedule").arg(path);
+            RunDirectory::write(path, schedule.as_bytes())?;
         }
-        Ok(command)
+        Ok(options)
     }
 
     /// The same as a line for a shell, unless it needs a schedule file.
@@ -214,6 +207,15 @@ impl Reproducer {
             .is_none()
             .then(|| format!("{} run {}", rerun::program(), words.join(" ")))
     }
+}
+
+/// The options in the arguments of a unit or a reproducer.
+pub(crate) fn stored_options(arguments: &[String]) -> Result<Options> {
+    Options::from_stored(arguments).map_err(|error| {
+        Failure::Input(format!(
+            "a stored test has options that this version rejects; upgrade Splitbrain: {error}"
+        ))
+    })
 }
 
 /// Whether a longer test would close a gap. A fault without an effect is never excused.

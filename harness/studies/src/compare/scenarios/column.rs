@@ -13,10 +13,10 @@ use super::plan::Group;
 use crate::assess::names::TRIGGERS_FIRED;
 use crate::check::RunHistory;
 use crate::compare::child_run::ChildRun;
-use crate::executor::Stored;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
+use crate::trials::Stored;
 
 /// One column of the matrix.
 pub(in crate::compare) struct Column {

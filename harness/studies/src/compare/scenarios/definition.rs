@@ -2,6 +2,7 @@
 //! need no knowledge of the system.
 
 use clap::ValueEnum;
+use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::grudge::{CutShape, PartitionShape};
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::node::NodeSet;
@@ -19,7 +20,8 @@ const MOVES_MS: u64 = 500;
 const RESUMED_MS: u64 = 500;
 
 /// A scenario.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Scenario {
     /// Clients move to a lagging node
     LaggingNode,

@@ -28,10 +28,10 @@ use self::plan::Group;
 use super::child_run::{Assessments, ChildRun};
 use super::plan::PlannedRun;
 
-use crate::executor::{self, Batches};
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::ComparisonDirectory;
+use crate::trials::{self, Batches};
 use splitbrain_runner::config::registry::Registry;
 
 /// The directory of the schedules, in that of the comparison.
@@ -102,7 +102,7 @@ impl Selection {
     pub(super) fn run(
         &self,
         subjects: &[Subject<'_>],
-        executor: &mut Batches,
+        trials: &mut Batches,
         directory: &ComparisonDirectory,
         assessments: &mut Assessments,
         registry: &Registry,
@@ -122,7 +122,7 @@ impl Selection {
         }
         for ((_, concurrency), mut pending) in batches {
             for attempt in 0..ATTEMPTS {
-                if !pending.is_empty() && executor.interrupted().is_none() {
+                if !pending.is_empty() && trials.interrupted().is_none() {
                     let count = output::plural(pending.len() as u64, "run");
                     let again = if attempt > 0 {
                         " again, to test the remaining read modes"
@@ -131,20 +131,18 @@ impl Selection {
                     };
                     output::note(&format!("scenarios: {count}{again}"));
                 }
-                let commands: Result<_> = pending
+                let batch: Result<_> = pending
                     .iter()
-                    .map(|job| job.run.command(&directory.runs()))
+                    .map(|job| job.run.trial(&directory.runs()))
                     .collect();
-                let mut finished = executor.run_all(commands?, concurrency).into_iter();
+                let mut finished = trials.run_all(batch?, concurrency).into_iter();
                 for job in &pending {
                     let was_prevented =
-                        |child: &executor::Finished| child.was_interrupted && child.stored().is_none();
+                        |child: &trials::Finished| child.was_interrupted && child.stored().is_none();
                     let child = finished
                         .next()
                         .filter(|it| !it.as_ref().is_ok_and(was_prevented))
-                        .map(|it| {
-                            ChildRun::from(it).repeat_if_stalled(&job.run, executor, &directory.runs())
-                        });
+                        .map(|it| ChildRun::from(it).repeat_if_stalled(&job.run, trials, &directory.runs()));
                     let (column, label) = (&mut columns[job.column], job.subject.entrant.label());
                     column.is_interrupted |= child.is_none();
                     child.iter().for_each(|child| child.add_to(assessments, &label));

@@ -8,7 +8,6 @@ use splitbrain_reports::results::RunResults;
 
 use super::Search;
 use crate::bugs::{Faults, Identity, Occurrence, single_build};
-use crate::executor::retention::{move_run, update_paths};
 use crate::failure::Result;
 use crate::hunt::findings::Finding;
 use crate::hunt::record::Found;
@@ -21,6 +20,7 @@ use crate::report::{cause, scenario::describe_named_faults};
 use crate::rerun::repro;
 use crate::shrink::target::Target;
 use crate::store::{new_entry, point_latest};
+use crate::trials::retention::{move_run, update_paths};
 use crate::utc::Utc;
 use splitbrain_runner::config::registry::Registry;
 
@@ -94,7 +94,7 @@ impl Search<'_> {
             found,
             workload: trial.workload().unwrap_or_default().to_owned(),
             faults: Vec::from_iter(faults.clone()),
-            after_seconds: self.executor.elapsed().as_secs_f64(),
+            after_seconds: self.trials.elapsed().as_secs_f64(),
             runs: 1,
             bugs: bugs.iter().map(|it| Identity::new(it, &build)).collect(),
             other_runs: Vec::new(),
@@ -129,8 +129,8 @@ impl Search<'_> {
     /// Ends the hunt early, so that its campaign has time to investigate a new bug.
     fn shorten(&mut self) {
         if let Some(budget) = self.budget_after_finding.take() {
-            self.budget = budget.max(self.executor.elapsed()).min(self.budget);
-            self.executor.set_budget(self.budget);
+            self.budget = budget.max(self.trials.elapsed()).min(self.budget);
+            self.trials.set_budget(self.budget);
         }
     }
 

@@ -5,12 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{Search, TRIED};
-use crate::executor::{Priority, run_command};
+use crate::config::Speed;
 use crate::failure::{Failure, Result};
 use crate::hunt::generator::DEFAULT_RUN;
 use crate::hunt::strategy::{BURSTS, Method, Strategy};
 use crate::hunt::trial::Trial;
 use crate::hunt::{crash_points, throttle};
+use crate::options::Options;
+use crate::trials;
+use crate::trials::Priority;
 use crate::workload::Random;
 
 /// About how long a run takes beyond its load. No run starts that would exceed the budget.
@@ -36,7 +39,7 @@ impl Search<'_> {
         };
         let takes =
             Duration::from_millis(self.generator.shortest_ms() + times.start_ms) / speed + BEYOND_LOAD;
-        if takes > self.executor.left() && stalled.is_none() {
+        if takes > self.trials.left() && stalled.is_none() {
             if self.first.is_some() {
                 return Ok(false);
             }
@@ -47,7 +50,7 @@ impl Search<'_> {
         }
         // In the system's time, like all times of a trial.
         let left = self
-            .executor
+            .trials
             .left()
             .saturating_sub(BEYOND_LOAD)
             .saturating_mul(speed);
@@ -90,13 +93,14 @@ impl Search<'_> {
         // A known assertion or forbidden line would end every run before it has tested anything else.
         let found = self.findings.iter().flat_map(|it| &it.bugs);
         let stops = !found.chain(&self.known_bugs).any(|it| it.symptom.is_assertion());
-        let mut command = run_command()?;
-        command
-            .args([format!("--stop-on-violation={stops}"), format!("--speed={speed}")])
-            .args(&self.arguments)
-            .args(fitted.arguments(&self.faults(&trial), first_node)?)
-            .args(failover_time.map(|time| format!("--failover-time={time}")))
-            .arg(format!("--store={}", store.display()));
+        let options = Options {
+            stop_on_violation: Some(stops),
+            speed: Some(Speed::Times(speed)),
+            failover_time,
+            store: Some(store),
+            ..Options::default()
+        };
+        let options = options.or(fitted.options(&self.shared, &self.faults(&trial), first_node)?);
         let is_quick = self
             .pacing
             .failover_time()
@@ -111,7 +115,8 @@ impl Search<'_> {
             (false, false) => Priority::Normal,
         };
         self.background.extend(is_background.then_some(trial.seed));
-        self.executor.start([trial, fitted], command, priority)?;
+        self.trials
+            .start([trial, fitted], trials::Trial::run(&options)?, priority)?;
         Ok(true)
     }
 
@@ -169,7 +174,7 @@ impl Search<'_> {
     /// The run with the defaults of `run`, which finds the most common bugs. It follows the first short run and the
     /// measurement of a failover. It is long, so it must not keep other runs from testing what the user has requested.
     fn default_run(&mut self, is_background: bool) -> Option<Trial> {
-        let may_wait = self.executor.running() == 0 && self.executor.elapsed() < self.budget / 2;
+        let may_wait = self.trials.running() == 0 && self.trials.elapsed() < self.budget / 2;
         let yields = is_background || may_wait && self.field.untested.has_requests();
         let is_due = self.generator.has_begun() && !self.pacing.is_probing() && !yields;
         (is_due && std::mem::take(&mut self.needs_default_run)).then_some(())?;
@@ -192,7 +197,7 @@ impl Search<'_> {
         let fits = self.started == 0 || needs_ms <= left_ms;
         if !fits
             && self.record.only_crash_points
-            && self.executor.running() == 0
+            && self.trials.running() == 0
             && self.crash_points.has_more()
         {
             self.status.print(&format!(

@@ -30,15 +30,17 @@ use super::swarm::Starts;
 use super::trial::Trial;
 use super::untested::Untested;
 use crate::bugs::{Checks, Identity};
-use crate::executor::capacity::Admission;
-use crate::executor::retention::{results_in, runs_in};
-use crate::executor::stalls::Stalls;
-use crate::executor::status::{Status, roughly};
-use crate::executor::{Executor, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::options::Options;
 use crate::output::plural;
 use crate::store::RunDirectory;
+use crate::trials::RunSummary;
+use crate::trials::capacity::Admission;
+use crate::trials::retention::{results_in, runs_in};
+use crate::trials::stalls::Stalls;
+use crate::trials::status::{Status, roughly};
+use crate::trials::{Stored, Trials};
 use crate::units::Span;
 
 /// The temporary store of the runs, in the hunt's directory.
@@ -69,8 +71,8 @@ pub(super) enum Stop {
 
 /// The settings of a hunt that are derived from its options.
 pub(super) struct Plan {
-    /// The arguments of all its runs.
-    pub(super) arguments: Vec<String>,
+    /// The options that all its runs have.
+    pub(super) shared: Options,
     /// What is simulated at the same time, if anything.
     pub(super) simulated: Option<String>,
     pub(super) strategies: Vec<Strategy>,
@@ -86,8 +88,8 @@ pub(super) struct Plan {
 /// A hunt in progress.
 pub(super) struct Search<'a> {
     directory: &'a Path,
-    /// The arguments of every run.
-    arguments: Vec<String>,
+    /// The options that all runs have.
+    shared: Options,
     field: Field,
     pacing: Pacing,
     governor: Governor,
@@ -124,7 +126,7 @@ pub(super) struct Search<'a> {
     has_repeated_default_run: bool,
     groups: Option<Groups>,
     /// Each run has its trial as it was generated, and as it was fitted to the time scale and the budget.
-    executor: Executor<[Trial; 2]>,
+    trials: Trials<[Trial; 2]>,
     admission: Admission,
     /// The system to simulate at the same time, if any.
     simulated: Option<String>,
@@ -146,6 +148,8 @@ pub(super) struct Search<'a> {
     budget_after_finding: Option<Duration>,
     /// The number of complete runs without a finding, by what they checked.
     pub(super) clean_runs: BTreeMap<Checks, u32>,
+    /// The runs that have results.
+    pub(super) executed: Vec<RunSummary>,
     pub(super) observed: Observed,
     pub(super) effort: Effort,
     /// Whether a pass needs runs with faults. The user may have selected only a strategy without them.
@@ -160,11 +164,6 @@ fn has_seed(run: &Path, seed: u64) -> bool {
     run.to_string_lossy().ends_with(&format!("-{seed}"))
 }
 
-fn read_known_bugs(path: &Path) -> Result<Vec<Identity>> {
-    let fail = |error: &dyn std::fmt::Display| Failure::Input(format!("{}: {error}", path.display()));
-    serde_json::from_slice(&std::fs::read(path).map_err(|error| fail(&error))?).map_err(|error| fail(&error))
-}
-
 impl<'a> Search<'a> {
     pub(super) fn new(
         directory: &'a Path,
@@ -173,7 +172,7 @@ impl<'a> Search<'a> {
         corpus: Corpus,
     ) -> Result<Self> {
         let Plan {
-            arguments,
+            shared,
             simulated,
             strategies,
             groups,
@@ -199,7 +198,7 @@ impl<'a> Search<'a> {
         let untried = Vec::from_iter(BTreeSet::from_iter(selected.map(|strategy| strategy.name)));
         Ok(Self {
             directory,
-            arguments,
+            shared,
             events: Records::default(),
             shares: Shares::new(&strategies),
             generator: Generator::new(seed, &field),
@@ -217,7 +216,7 @@ impl<'a> Search<'a> {
             started: 0,
             top_speed: 1,
             rate_limit: None,
-            executor: Executor::new(Some(options.budget.0))?,
+            trials: Trials::new(Some(options.budget.0))?,
             admission: Admission::new(options.jobs, field.system.is_bundled()),
             field,
             corpus,
@@ -234,10 +233,8 @@ impl<'a> Search<'a> {
             refused: 0,
             keeps_going: options.keep_going,
             findings: Vec::new(),
-            known_bugs: options
-                .known_bugs
-                .as_deref()
-                .map_or(Ok(Vec::new()), read_known_bugs)?,
+            known_bugs: options.known_bugs.clone(),
+            executed: Vec::new(),
             budget_after_finding: options.budget_after_finding.map(|it| it.0),
             clean_runs: BTreeMap::new(),
             incomplete: None,
@@ -270,7 +267,7 @@ impl<'a> Search<'a> {
     pub(super) fn run(&mut self) -> Result<Stop> {
         let ended = self.play();
         self.record.simulated = self.simulators.take().is_some_and(|it| it.is_running());
-        self.executor.cancel();
+        self.trials.cancel();
         self.allow_full_load();
         // A run may have ended meanwhile, or have been cancelled while it repeated an accelerated finding.
         for run in runs_in(&self.directory.join(TRIED)) {
@@ -290,7 +287,7 @@ impl<'a> Search<'a> {
             self.keep(results, &run, &trial);
         }
         self.status.finish();
-        self.record.seconds = self.executor.elapsed().as_secs_f64();
+        self.record.seconds = self.trials.elapsed().as_secs_f64();
         ended
     }
 
@@ -310,7 +307,7 @@ impl<'a> Search<'a> {
             self.simulators = Simulators::start(subject, self.nodes, self.record.seed, self.is_guided)?;
         }
         loop {
-            if let Some(exit) = self.executor.interrupted() {
+            if let Some(exit) = self.trials.interrupted() {
                 return Ok(Stop::Signal(exit));
             }
             if self
@@ -322,7 +319,7 @@ impl<'a> Search<'a> {
             }
             let start = Duration::from_millis(self.pacing.times().start_ms) / self.governor.speed();
             let simulators = self.simulators.as_ref().map_or(&[][..], |it| &it.pids);
-            let running = self.executor.running();
+            let running = self.trials.running();
             let has_room = match self.stalls.is_exclusive() {
                 true => running == 0,
                 false => self
@@ -349,7 +346,7 @@ impl<'a> Search<'a> {
             if may_begin && !self.begin(!overdue.is_empty())? && running == 0 {
                 return Ok(Stop::Budget);
             }
-            if let Some((trials, child)) = self.executor.next(POLL)
+            if let Some((trials, child)) = self.trials.next(POLL)
                 && self.take(trials, &child?)?
             {
                 return Ok(Stop::Found);
@@ -381,9 +378,9 @@ impl<'a> Search<'a> {
     /// Ends the load of the runs that exceed the budget. They still recover and read their data back. One run must finish
     /// first, so that even a short budget tests something, and the repetition of a stalled run must be complete.
     fn end_on_time(&self) -> Result<()> {
-        let has_finished_run = self.started > self.executor.running() as u64;
+        let has_finished_run = self.started > self.trials.running() as u64;
         let file = RunDirectory::end_of_load(&self.directory.join(TRIED));
-        if has_finished_run && self.executor.left().is_zero() && !self.stalls.is_running() && !file.exists() {
+        if has_finished_run && self.trials.left().is_zero() && !self.stalls.is_running() && !file.exists() {
             RunDirectory::write(&file, b"")?;
         }
         Ok(())
@@ -398,13 +395,13 @@ impl<'a> Search<'a> {
             "{} finished with {}, {} running; {}",
             plural(self.record.runs, "run"),
             plural(self.record.faults, "fault"),
-            self.executor.running(),
-            match self.executor.left() {
+            self.trials.running(),
+            match self.trials.left() {
                 Duration::ZERO => "waiting for the last verdicts".to_owned(),
                 left => format!("{} left", roughly(left)),
             }
         );
-        let lines = self.executor.elapsed().as_secs() / PROGRESS_INTERVAL.as_secs();
+        let lines = self.trials.elapsed().as_secs() / PROGRESS_INTERVAL.as_secs();
         self.status
             .show(text, std::mem::replace(&mut self.progress_lines, lines) < lines);
     }

@@ -11,14 +11,14 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, NemesisEvent
 use super::{REFUSED_MAX, Search, TRIED, has_seed};
 use crate::assess::names::{FAILOVER, LOAD_COMPLETED};
 use crate::bugs::Checks;
-use crate::executor::capacity::children_cpu_seconds;
-use crate::executor::child::last_lines;
-use crate::executor::retention::{prune, remove, results_in, runs_in};
-use crate::executor::stalls::has_worked;
-use crate::executor::{Finished, Stored};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::trials::capacity::children_cpu_seconds;
+use crate::trials::retention::{prune, remove, results_in, runs_in};
+use crate::trials::stalls::has_worked;
+use crate::trials::{Finished, Stored};
 
+use crate::config::plan::Plan;
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
 use crate::hunt::events::observations;
@@ -31,6 +31,7 @@ use crate::hunt::trial::Trial;
 use crate::output;
 use crate::shrink::is_lost_service;
 use crate::store::RunDirectory;
+use crate::trials::RunSummary;
 use splitbrain_runner::{history::read_nemesis, logs};
 
 /// How many runs with different errors are kept.
@@ -39,7 +40,6 @@ const FAILED_MAX: usize = 5;
 impl Search<'_> {
     /// Learns from a finished run. Returns whether it is a finding.
     pub(super) fn take(&mut self, [trial, fitted]: [Trial; 2], child: &Finished) -> Result<bool> {
-        let output = &child.output;
         let _ = fs::remove_file(self.faults(&trial));
         let was_background = self.background.remove(&trial.seed);
         // The kernel reports only the sum, so runs that end at the same moment may be charged for each other.
@@ -57,7 +57,7 @@ impl Search<'_> {
         });
         let speed = self.governor.speed();
         if let Some(run) = &acceleration {
-            self.governor.learn(run, self.executor.running());
+            self.governor.learn(run, self.trials.running());
             if stored.as_ref().is_some_and(|it| is_overloaded(&it.results)) {
                 self.governor.back_off(run);
             }
@@ -83,8 +83,8 @@ impl Search<'_> {
                 return Ok(false);
             }
             let (is_refused, message) = (
-                child.exited_with(Exit::Usage),
-                with_options(&trial, &error_of(&output.stderr)),
+                child.was_rejected(),
+                with_options(&trial, &child.failure().to_string()),
             );
             // If the very first run cannot start, the user must fix something first.
             match self.first == Some(trial.seed) {
@@ -93,7 +93,7 @@ impl Search<'_> {
                 _ => self.refuse(&message, is_refused)?,
             }
             if !is_refused {
-                let reason = format!("a run ended without results, {}: {message}", output.status);
+                let reason = format!("a run ended without results: {message}");
                 self.note_failed(&reason, unchecked.as_deref().unwrap_or(self.directory));
             }
             return Ok(false);
@@ -170,7 +170,19 @@ impl Search<'_> {
             self.untried.retain(|name| *name != trial.strategy);
         }
         let is_test = is_complete && has_served(results);
-        self.learn_events(&run, is_test, faults, &file_events);
+        // A run whose files are missing adds nothing.
+        if let Ok(directory) = RunDirectory::open(&run)
+            && let Ok(plan) = splitbrain_runner::read_plan(&directory, &self.field.registry)
+        {
+            self.learn_events((&plan, &directory), is_test, faults, &file_events);
+            let mut summary = RunSummary::new(&trial.strategy, &plan, results);
+            summary.wall_ms = Some(child.duration.as_millis() as u64);
+            // The hunt's own conditions replace those on the schedule of one run.
+            if is_effective && is_test && results.assessment.findings.is_empty() {
+                (summary.verdict, summary.reason) = (RunVerdict::Pass, String::new());
+            }
+            self.executed.push(summary);
+        }
         (self.generator.steps).learn(&fitted, faults, is_test, &mut self.corpus.combinations);
         if self.field.learn_syncs(faults, &file_events) {
             output::note(
@@ -192,13 +204,14 @@ impl Search<'_> {
         Ok(self.settle(stored, trial, child.was_interrupted, is_complete))
     }
 
-    /// Records what the nodes of a run were observed to do. A run without its files adds nothing.
-    fn learn_events(&mut self, run: &Path, is_test: bool, faults: &[FaultRecord], files: &[FileEvent]) {
-        let Ok((test, run)) = RunDirectory::open(run)
-            .and_then(|run| Ok((splitbrain_runner::read_plan(&run, &self.field.registry)?, run)))
-        else {
-            return;
-        };
+    /// Records what the nodes of a run were observed to do.
+    fn learn_events(
+        &mut self,
+        (test, run): (&Plan, &RunDirectory),
+        is_test: bool,
+        faults: &[FaultRecord],
+        files: &[FileEvent],
+    ) {
         // A trigger for a role refers to the nodes with clients.
         let own = Vec::from_iter(
             test.node_groups()[0]
@@ -208,7 +221,7 @@ impl Search<'_> {
         );
         let mut roles = read_nemesis(&run.nemesis()).unwrap_or_default();
         roles.retain(|it| matches!(it, NemesisEvent::Node { node, .. } if own.contains(node)));
-        let lines = logs::timeline(&run, None, &[], std::iter::empty());
+        let lines = logs::timeline(run, None, &[], std::iter::empty());
         let observations = observations(lines, &roles, (files, test.first_node()), faults);
         self.events.learn(
             &observations,
@@ -342,25 +355,10 @@ fn is_overloaded(results: &RunResults) -> bool {
     results.faults.is_empty() && results.ops.info > results.ops.ok
 }
 
-/// Why a run ended without results: its error, or else its last lines of output.
-fn error_of(stderr: &[u8]) -> String {
-    let message = last_lines(stderr);
-    let error = message.strip_prefix("error: ");
-    let error = error.or_else(|| Some(message.split_once("\nerror: ")?.1));
-    error.unwrap_or(&message).to_owned()
-}
-
 #[cfg(test)]
 mod tests {
 
     use super::*;
-
-    #[test]
-    fn a_run_that_ends_with_an_error_is_reported_by_that_error() {
-        assert_eq!(error_of(b"error: no room\n  make some\n"), "no room\n  make some");
-        assert_eq!(error_of(b"seed 5\nerror: no room\n"), "no room");
-        assert_eq!(error_of(b"seed 5\nchecking\n"), "seed 5\nchecking");
-    }
 
     #[test]
     fn an_election_after_the_healing_is_not_a_failover() {

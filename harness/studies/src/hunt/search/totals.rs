@@ -36,7 +36,7 @@ impl Search<'_> {
             return Vec::new();
         }
         let mut all = omitted(&self.field, self.pacing.times());
-        let has_ended_early = self.record.found.is_some() || self.executor.interrupted().is_some();
+        let has_ended_early = self.record.found.is_some() || self.trials.interrupted().is_some();
         if self.field.has_kind(FaultKind::Power)
             && !has_ended_early
             && !self.effort.0.contains_key(crash_points::STRATEGY)
@@ -97,7 +97,7 @@ impl Search<'_> {
         // After a signal, neither the budget nor the configuration explains what is missing.
         let could_pass = record.found.is_none()
             && record.missing_evidence().is_none()
-            && self.executor.interrupted().is_none();
+            && self.trials.interrupted().is_none();
         if self.needs_faults && could_pass {
             assessment
                 .gaps
@@ -117,7 +117,7 @@ impl Search<'_> {
         if record.found.is_none() && !self.only_surveys {
             assessment.limits.extend(self.crash_points.limit());
         }
-        let unfinished = match self.executor.interrupted() {
+        let unfinished = match self.trials.interrupted() {
             Some(_) => Some("A signal ended the hunt, so its last runs were not checked.".to_owned()),
             None => self.invalid_options().or_else(|| {
                 let untried = self.untried.join(" or ");

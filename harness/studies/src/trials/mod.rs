@@ -1,11 +1,15 @@
-//! Executes the runs of every command that has more than one. Each is a child process, because a run must enter its
-//! sandbox before it has threads.
+//! Executes the runs of every command that has more than one.
+//!
+//! A command proposes a `Trial`, and reads its results or its error. Each is a child process, because a run must enter its sandbox
+//! before it has threads.
 
 pub(crate) mod capacity;
 pub(crate) mod child;
 pub(crate) mod retention;
 pub(crate) mod stalls;
 pub(crate) mod status;
+mod summary;
+mod trial;
 
 use std::io;
 use std::process::Command;
@@ -16,9 +20,14 @@ use tokio::runtime::{self, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-pub(crate) use self::child::{Finished, Stored, parse_json, run_command, test_command, this_program};
+pub(crate) use self::child::Finished;
+pub use self::child::Stored;
+pub(crate) use self::summary::RunSummary;
+pub(crate) use self::trial::Trial;
+pub use self::trial::{Kind, command_of, failure_line, received_options, repeat_command_line};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
+use crate::options::Options;
 use crate::run::interrupt;
 
 /// The priority of a child and its nodes, as an increment of the nice value.
@@ -31,10 +40,10 @@ pub(crate) enum Priority {
     Idle = 39,
 }
 
-/// The running children, each with a `T` that identifies it. Dropping the executor kills them.
+/// The running children, each with a `T` that identifies it. Dropping this kills them.
 ///
 /// The first SIGINT or SIGTERM is forwarded, so that the runs heal their faults and report. The second ends the process.
-pub(crate) struct Executor<T> {
+pub(crate) struct Trials<T> {
     running: JoinSet<(T, Result<Finished>)>,
     runtime: Runtime,
     interrupts: watch::Receiver<Option<Exit>>,
@@ -46,7 +55,7 @@ pub(crate) struct Executor<T> {
     budget: Duration,
 }
 
-impl<T: Send + 'static> Executor<T> {
+impl<T: Send + 'static> Trials<T> {
     /// Starts a thread, so call this after probing the sandbox. The `budget` begins now.
     pub(crate) fn new(budget: Option<Duration>) -> Result<Self> {
         let failed = |error: io::Error| Failure::host(format!("preparing to start runs: {error}"));
@@ -105,9 +114,9 @@ impl<T: Send + 'static> Executor<T> {
     }
 
     /// Starts a child, and returns its process ID.
-    pub(crate) fn start(&mut self, tag: T, command: Command, priority: Priority) -> Result<Pid> {
+    pub(crate) fn start(&mut self, tag: T, trial: Trial, priority: Priority) -> Result<Pid> {
         let _context = self.runtime.enter();
-        let mut command = tokio::process::Command::from(command);
+        let mut command = tokio::process::Command::from(trial.0);
         if !self.shares_terminal {
             // In this process group, Ctrl-C would reach the run twice, and the second signal ends it without results.
             command.process_group(0);
@@ -146,28 +155,28 @@ impl<T: Send + 'static> Executor<T> {
     }
 }
 
-/// An executor whose caller waits for each list of runs.
-pub(crate) type Batches = Executor<usize>;
+/// Trials whose caller waits for each list of runs.
+pub(crate) type Batches = Trials<usize>;
 
 impl Batches {
-    /// Executes one command.
-    pub(crate) fn run(&mut self, command: Command) -> Result<Finished> {
-        self.start(0, command, Priority::Normal)?;
+    /// Executes one trial.
+    pub(crate) fn run(&mut self, trial: Trial) -> Result<Finished> {
+        self.start(0, trial, Priority::Normal)?;
         self.next(Duration::MAX).expect("a child is running").1
     }
 
-    /// Executes the commands, `jobs` at a time, and returns their results in the same order. The list ends before the
-    /// first command that a signal prevented.
-    pub(crate) fn run_all(&mut self, commands: Vec<Command>, jobs: usize) -> Vec<Result<Finished>> {
+    /// Executes the trials, `jobs` at a time, and returns their results in the same order. The list ends before the
+    /// first trial that a signal prevented.
+    pub(crate) fn run_all(&mut self, trials: Vec<Trial>, jobs: usize) -> Vec<Result<Finished>> {
         let mut finished = Vec::new();
-        for (index, command) in commands.into_iter().enumerate() {
+        for (index, trial) in trials.into_iter().enumerate() {
             if self.running() >= jobs {
                 finished.extend(self.next(Duration::MAX));
             }
             if self.interrupted().is_some() {
                 break;
             }
-            if let Err(failure) = self.start(index, command, Priority::Normal) {
+            if let Err(failure) = self.start(index, trial, Priority::Normal) {
                 finished.push((index, Err(failure)));
             }
         }
@@ -178,15 +187,18 @@ impl Batches {
 }
 
 /// Executes one run for a command that has no partial results, and so ends with its run at a signal. `what` names the run
-/// in an error. Unlike an [`Executor`], this also works within an asynchronous runtime.
+/// in an error. Unlike [`Trials`], this also works within an asynchronous runtime.
 ///
 /// The run is repeated once if it stalled on a busy host.
-pub(crate) fn run_alone(command: &mut Command, what: &str) -> Result<Stored> {
-    let first = run_once(command, what)?;
-    Ok(stalls::repeat_if_stalled(first, || run_once(command, what)))
+pub(crate) fn run_alone(options: &Options, what: &str) -> Result<Stored> {
+    let run = || run_once(&mut Trial::run(options)?.0, what);
+    Ok(stalls::repeat_if_stalled(run()?, run))
 }
 
-/// The same without a repetition.
+/// Executes a command that prints the results of one run.
+///
+/// # Errors
+/// [`Failure::Host`] if it cannot be started, or prints none.
 pub fn run_once(command: &mut Command, what: &str) -> Result<Stored> {
     let begun = Instant::now();
     let output = command.output().map_err(|error| cannot_start(&error))?;
@@ -212,9 +224,41 @@ mod tests {
 
     #[test]
     fn a_batch_keeps_its_order_and_survives_a_command_that_cannot_start() {
-        let commands = ["false", "/no/such/program", "true"].map(Command::new);
+        let commands = ["false", "/no/such/program", "true"].map(|it| Trial::program(Command::new(it)));
         let results = Batches::new(None).unwrap().run_all(commands.into(), 2);
         let codes = results.iter().map(|it| it.as_ref().ok()?.output.status.code());
         assert_eq!(Vec::from_iter(codes), [Some(1), None, Some(0)]);
+    }
+
+    #[test]
+    fn an_error_of_a_child_keeps_its_type_and_its_fix() {
+        let failure_of = |script: &str, line: &str| {
+            let mut shell = command_of(std::path::Path::new("sh"));
+            shell.args(["-c", script, "sh", line]);
+            Batches::new(None)
+                .unwrap()
+                .run(Trial::program(shell))
+                .unwrap()
+                .failure()
+        };
+        let sent = Failure::Host {
+            problem: "error: no room".to_owned(),
+            fix: Some("make some".to_owned()),
+        };
+        let received = failure_of(r#"printf %s "$1"; echo 'error: other' >&2"#, &failure_line(&sent));
+        assert_eq!(format!("{received:?}"), format!("{sent:?}"));
+        let crash = failure_of("echo panicked >&2; exit 101", "").to_string();
+        assert!(crash.contains("101") && crash.ends_with("panicked"), "{crash}");
+    }
+
+    #[test]
+    fn a_child_receives_the_options_that_its_parent_has_sent() {
+        let command = "splitbrain run --option a=1,,2 --concurrency 2n --rate 33.3 --mix read=1,write=2 --availability 0.5 \
+        --arrivals uniform --key-distribution zipf --fault-time 1s-1500ms --fault-weights kill=2 --timing targeted \
+        --latency 1.5ms --read-cost=network --speed auto --control outage --coverage --build b --seed 18446744073709551615";
+        for options in [Options::default(), Options::from_command(command).unwrap()] {
+            let sent = serde_json::to_string(&options).unwrap();
+            assert_eq!(serde_json::from_str::<Options>(&sent).unwrap(), options);
+        }
     }
 }

@@ -1,52 +1,44 @@
 //! The progress of a command: a live line on a terminal, and ordinary lines elsewhere.
 
-use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
-
 use crate::output;
-
-const TICK: Duration = Duration::from_millis(200);
+use crate::output::{Live, LiveLine};
 
 /// The live line, if standard error is a terminal.
-pub(crate) struct Status(Option<ProgressBar>);
+pub(crate) struct Status(Option<Box<dyn LiveLine>>);
 
 impl Status {
     /// Shows a bar if the `total` number of runs is known, and otherwise a spinner.
     pub(crate) fn start(total: Option<usize>) -> Self {
-        Self(std::io::stderr().is_terminal().then(|| {
-            let template = total.map_or("{spinner} {wide_msg}", |_| "{bar:30} {pos}/{len} {wide_msg}");
-            let style = ProgressStyle::with_template(template).expect("both templates are valid");
-            let bar = ProgressBar::new(total.unwrap_or_default() as u64).with_style(style);
-            bar.enable_steady_tick(TICK);
-            bar
-        }))
+        Self(output::live_line(
+            total.map_or(Live::Spinner, |it| Live::Units(it as u64)),
+        ))
     }
 
     /// Replaces the live line. Without a terminal, the text is printed only if it `is_notable`.
     pub(crate) fn show(&self, text: String, is_notable: bool) {
         match &self.0 {
-            Some(bar) => bar.set_message(text),
+            Some(line) => line.set_text(text),
             None if is_notable => output::note(&text),
             None => {}
         }
     }
 
     pub(crate) fn set_done(&self, runs: usize) {
-        self.0.iter().for_each(|bar| bar.set_position(runs as u64));
+        self.0.iter().for_each(|line| line.set_done(runs as u64));
     }
 
     /// Prints a line above the live one.
-    pub(crate) fn print(&self, line: &str) {
+    pub(crate) fn print(&self, text: &str) {
         match &self.0 {
-            Some(bar) => bar.suspend(|| output::note(line)),
-            None => output::note(line),
+            Some(line) => line.suspend(&|| output::note(text)),
+            None => output::note(text),
         }
     }
 
     pub(crate) fn finish(&self) {
-        self.0.iter().for_each(ProgressBar::finish_and_clear);
+        self.0.iter().for_each(|line| line.finish());
     }
 }
 

@@ -1,12 +1,10 @@
-//! The command and the output of a child process.
+//! The results or the error of a child process.
 
 use std::io;
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::PathBuf;
+use std::process::Output;
 use std::time::{Duration, Instant};
 
-use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::Deserialize;
@@ -16,74 +14,11 @@ use tokio::process::Child;
 use tokio::sync::watch;
 
 use crate::assess::acceleration::{Acceleration, FasterRun};
-use crate::config::options::Options;
-use crate::config::secrets::references;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::fetch::image::{IMAGES, MAX_LAYER};
-use crate::fetch::{ALLOW_UNPINNED, CACHE};
-use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
 
 /// How many lines of a failed child's output an error quotes.
 const LINES_QUOTED: usize = 5;
-
-/// The prefix of the variables for run options.
-const VARIABLES: &str = "SPLITBRAIN_";
-/// The variables that configure the machine rather than a run, and that children therefore inherit.
-const INHERITED: &[&str] = &[
-    CACHE,
-    ALLOW_UNPINNED,
-    MAX_LOG,
-    MAX_DATA,
-    MAX_MEMORY,
-    IMAGES,
-    MAX_LAYER,
-];
-
-/// A command for this program, whose output is captured. It ignores the user's variables for run options, and is killed
-/// when the calling thread exits.
-///
-/// # Errors
-/// [`Failure::Host`] if the path of this program is unknown.
-pub(crate) fn this_program() -> Result<Command> {
-    let program = std::env::current_exe()
-        .map_err(|error| Failure::host(format!("cannot determine the path of this program: {error}")))?;
-    Ok(command_of(&program))
-}
-
-/// The same for `splitbrain`, or a program that extends it, at this path.
-#[must_use]
-pub fn command_of(program: &Path) -> Command {
-    let mut command = Command::new(program);
-    command
-        .stdin(Stdio::null())
-        .stderr(Stdio::piped())
-        .stdout(Stdio::piped());
-    let names = std::env::vars_os().map(|(name, _)| name);
-    let names = names.filter(|name| !INHERITED.iter().any(|inherited| name == inherited));
-    for name in names.filter(|name| name.to_string_lossy().starts_with(VARIABLES)) {
-        command.env_remove(name);
-    }
-    command.envs(references::environment());
-    let follow_parent = || set_pdeathsig(Signal::SIGKILL).map_err(io::Error::from);
-    // SAFETY: between fork and exec only prctl(2) is called, which is async-signal-safe; nothing is allocated.
-    unsafe { command.pre_exec(follow_parent) };
-    command
-}
-
-/// The command `run --json`, without further arguments.
-pub(crate) fn run_command() -> Result<Command> {
-    let mut command = this_program()?;
-    command.args(["run", "--json"]);
-    Ok(command)
-}
-
-/// The command that runs with these options.
-pub(crate) fn test_command(options: &Options) -> Result<Command> {
-    let mut command = run_command()?;
-    command.args(options.words());
-    Ok(command)
-}
 
 /// Waits for a child, and forwards the first signal to it. Returns its output, and whether a signal was forwarded.
 pub(crate) async fn wait(
@@ -143,7 +78,16 @@ impl Finished {
         })
     }
 
-    /// Parses the output of `run --json`.
+    fn lines(&self) -> std::str::Lines<'_> {
+        str::from_utf8(&self.output.stdout).unwrap_or_default().lines()
+    }
+
+    /// Its results, if it has printed any of this type.
+    pub(crate) fn reply<T: DeserializeOwned>(&self) -> Option<T> {
+        serde_json::from_str(self.lines().next()?).ok()
+    }
+
+    /// The results of a run.
     pub(crate) fn stored(&self) -> Option<Stored> {
         // `#[serde(flatten)]` would compile another deserializer for every type in the results.
         #[derive(Deserialize)]
@@ -152,9 +96,9 @@ impl Finished {
             acceleration: Option<Acceleration>,
             faster_run: Option<FasterRun>,
         }
-        let others: Others = parse_json(&self.output.stdout)?;
+        let others: Others = self.reply()?;
         Some(Stored {
-            results: RunResults::from_json(str::from_utf8(&self.output.stdout).ok()?).ok()?,
+            results: RunResults::from_json(self.lines().next()?).ok()?,
             directory: others.folder,
             acceleration: others.acceleration,
             faster_run: others.faster_run,
@@ -163,24 +107,35 @@ impl Finished {
 
     /// The same, or an error that names the run as `what`.
     pub(crate) fn results(&self, what: &str) -> Result<Stored> {
-        let missing = || format!("{what} produced no results; its output:\n{}", self.stderr());
-        self.stored().ok_or_else(|| Failure::host(missing()))
+        self.stored()
+            .ok_or_else(|| Failure::host(format!("{what} produced no results: {}", self.failure())))
+    }
+
+    /// Why it has no results: the error that it has reported, or else how it ended.
+    pub(crate) fn failure(&self) -> Failure {
+        #[derive(Deserialize)]
+        struct Reported {
+            failure: Failure,
+        }
+        let reported = self
+            .lines()
+            .last()
+            .and_then(|line| serde_json::from_str::<Reported>(line).ok());
+        let ending = || match last_lines(&self.output.stderr) {
+            lines if lines.is_empty() => format!("it ended with {}", self.output.status),
+            lines => format!("it ended with {}; its output:\n{lines}", self.output.status),
+        };
+        reported.map_or_else(|| Failure::host(ending()), |it| it.failure)
+    }
+
+    /// Whether its options were rejected, so that it would fail again.
+    pub(crate) fn was_rejected(&self) -> bool {
+        self.stored().is_none() && self.failure().exit() == Exit::Usage
     }
 
     pub(crate) fn exited_with(&self, exit: Exit) -> bool {
         self.output.status.code() == Some(exit.code().into())
     }
-
-    /// The end of its standard error.
-    pub(crate) fn stderr(&self) -> String {
-        last_lines(&self.output.stderr)
-    }
-}
-
-/// Parses the output of a child process. Unlike `serde_json::from_slice`, it reuses the deserializers that are compiled
-/// for strings.
-pub(crate) fn parse_json<T: DeserializeOwned>(stdout: &[u8]) -> Option<T> {
-    serde_json::from_str(str::from_utf8(stdout).ok()?).ok()
 }
 
 /// The last lines of a child's standard error.
