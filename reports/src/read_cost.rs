@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::format::quantity;
+use std::collections::BTreeSet;
 
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -42,10 +43,60 @@ pub struct ReadCost {
     pub role: Role,
     /// The round trips between nodes for which the client waits. That of the client is not included.
     pub round_trips: Option<f64>,
-    /// The size of all packets between the nodes, with their IP headers.
+    /// The size of all messages between the nodes, with their IP headers.
     pub bytes: Option<u64>,
     /// The disk syncs per node.
     pub syncs: Option<f64>,
+    /// Why figures are missing.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub missing: BTreeSet<Missing>,
+}
+
+/// Why a figure of a [`ReadCost`] is missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Missing {
+    /// Too few reads succeeded.
+    FailedReads,
+    /// The leader or the client's server changed during the measurement.
+    Failover,
+    /// No two reads had the same cost.
+    Varied,
+    /// The cluster was never without messages or syncs of its own.
+    NeverIdle,
+    /// The nodes have no FUSE disks.
+    UnobservedDisks,
+    /// No node synced anything, so its data may be on another disk.
+    NoSyncs,
+    /// No client was served in this role.
+    UnservedRole,
+}
+
+impl Missing {
+    /// The reason as a clause.
+    #[must_use]
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::FailedReads => "the reads failed",
+            Self::Failover => "the leader or the client's server changed during the measurement",
+            Self::Varied => "no two reads had the same cost",
+            Self::NeverIdle => "the cluster's own traffic or syncs never paused",
+            Self::UnobservedDisks => "syncs are counted only on FUSE disks",
+            Self::NoSyncs => "no node ever synced its data directory",
+            Self::UnservedRole => "no follower served a read",
+        }
+    }
+
+    /// The explanation of the figures that these `reasons` withhold.
+    #[must_use]
+    pub fn legend(reasons: impl IntoIterator<Item = Self>) -> String {
+        let reasons = Vec::from_iter(BTreeSet::from_iter(reasons).into_iter().map(Self::text));
+        match reasons.is_empty() {
+            true => "? was not measured".to_owned(),
+            false => format!("? was not measured, because {}", reasons.join(", or ")),
+        }
+    }
 }
 
 impl ReadCost {
@@ -58,6 +109,7 @@ impl ReadCost {
             round_trips: None,
             bytes: None,
             syncs: None,
+            missing: BTreeSet::new(),
         }
     }
 

@@ -33,6 +33,7 @@ use crate::network::{Channel, Namespace};
 use effect::Applied;
 use latency::Latency;
 use queue::Queue;
+use std::time::Instant;
 use worker::Worker;
 
 /// The queue's number: each namespace has queues of its own.
@@ -123,6 +124,13 @@ impl Impairer {
         let mut latency = lock(&self.latency);
         (latency.sources, latency.delay) = (sources, delay);
         Ok(())
+    }
+
+    /// Delivers the messages that arrived before `round`, and holds later ones unless it is `None`. Returns whether any had waited.
+    pub(crate) fn set_round(&self, round: Option<Instant>) -> bool {
+        let had_message = lock(&self.latency).set_round(round);
+        lock(&self.worker).iter().for_each(Worker::wake);
+        had_message
     }
 
     fn has_latency(&self) -> bool {

@@ -63,6 +63,7 @@ impl Worker {
             events,
             messages: Messages::new(Instant::now()),
             parked: Vec::new(),
+            next_round: Vec::new(),
             wakeups,
         };
         let thread = thread::Builder::new().name("impairer".to_owned());
@@ -86,6 +87,10 @@ impl Worker {
 
     fn request_stop(&self) {
         self.stop.store(true, Ordering::SeqCst);
+        self.wake();
+    }
+
+    pub(super) fn wake(&self) {
         // This fails only if the thread has ended, or has wakeups pending.
         let _ = self.waker.send(&[0]);
     }
@@ -131,6 +136,8 @@ struct Line {
     messages: Messages,
     /// The packets that a trigger or a fault holds.
     parked: Vec<(Flow, Packet, Held)>,
+    /// The messages that wait for the next round, each with the time at which it began to.
+    next_round: Vec<(Instant, Held)>,
     /// Readable when a hold has ended, or the thread is to stop.
     wakeups: UnixDatagram,
 }
@@ -139,6 +146,7 @@ impl Line {
     fn run(&mut self, stop: &AtomicBool) -> io::Result<()> {
         while !stop.load(Ordering::SeqCst) {
             let is_woken = self.wait()?;
+            self.begin_round();
             for _ in 0..BATCH {
                 let Some(queued) = self.queue.next()? else { break };
                 self.take(queued);
@@ -151,6 +159,8 @@ impl Line {
         // The rule has been removed, so only held and unread packets remain.
         self.held
             .extend(self.parked.drain(..).map(|(_, _, held)| Reverse(held)));
+        self.held
+            .extend(self.next_round.drain(..).map(|(_, held)| Reverse(held)));
         self.release(None)?;
         while let Some(queued) = self.queue.next()? {
             self.queue.accept(queued.id)?;
@@ -183,7 +193,8 @@ impl Line {
         // Packets other than IPv4 pass unchanged.
         if let Some(kind) = Kind::of(&payload) {
             let classified = self.messages.classify(kind, &payload, now);
-            let arrival = lock(&self.latency).arrival(kind, payload.len(), now);
+            let arrival = lock(&self.latency).arrival(kind, now);
+            let waiting_since = classified.and_then(|_| lock(&self.latency).add_message(kind, payload.len()));
             let decision = decide(&mut lock(&self.effects), kind, arrival);
             held.release = decision.release;
             let flipped = decision
@@ -191,6 +202,9 @@ impl Line {
                 .is_some_and(|random| kind.flip_bit(&mut payload, random));
             held.damaged = flipped.then(|| payload.clone());
             held.copy = decision.copy.then_some(payload);
+            if let Some(since) = waiting_since {
+                return self.next_round.push((since, held));
+            }
             if let Some((flow, packet)) = classified {
                 if self.events.packet(flow, packet) {
                     return self.parked.push((flow, packet, held));
@@ -202,6 +216,17 @@ impl Line {
             }
         }
         self.held.push(Reverse(held));
+    }
+
+    /// Lets the messages continue that were sent before the current round.
+    fn begin_round(&mut self) {
+        if !self.next_round.is_empty() {
+            let round = lock(&self.latency).round;
+            let due = self
+                .next_round
+                .extract_if(.., |(since, _)| round.is_none_or(|it| *since < it));
+            self.held.extend(due.map(|(_, held)| Reverse(held)));
+        }
     }
 
     /// Lets the packets continue that no rule holds any more. They keep their time, and so their order.

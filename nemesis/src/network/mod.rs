@@ -309,7 +309,26 @@ impl Network {
             .try_for_each(|node| self.impairer(*node).set_latency(sources.clone(), delay))
     }
 
-    /// The size of all packets between the nodes since [`Self::set_latency`] was first called, with their IP headers.
+    /// Delivers the messages between the nodes that wait, and holds all later ones until the next call. Returns whether any had
+    /// waited. A [latency](Self::set_latency) must have been set.
+    #[must_use]
+    pub fn begin_round(&self) -> bool {
+        let now = Instant::now();
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|node| self.impairer(**node).set_round(Some(now)));
+        nodes.count() > 0
+    }
+
+    /// Delivers all messages at once again.
+    pub fn end_rounds(&self) {
+        for node in &self.nodes {
+            self.impairer(*node).set_round(None);
+        }
+    }
+
+    /// The size of all messages between the nodes since [`Self::set_latency`] was first called, with their IP headers.
     #[must_use]
     pub fn bytes_between_nodes(&self) -> u64 {
         self.nodes.iter().map(|node| self.impairer(*node).bytes()).sum()

@@ -12,7 +12,7 @@ mod summary;
 
 pub use isolation::Isolation;
 pub use matrix::model_held;
-pub use overall::{Mode, modes};
+pub use overall::{Mode, missing_costs, modes};
 pub use page::comparison_page;
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,

@@ -6,6 +6,7 @@ use super::isolation::{Isolation, Minority};
 use super::results::Comparison;
 use super::results::{Row, SLOTS_MIN, Slots};
 use super::scenarios::{Outcome, Scenario};
+use crate::read_cost::Missing;
 use crate::read_cost::{ReadCost, Role};
 use crate::results::ClaimVerdict;
 
@@ -150,6 +151,21 @@ impl<'a> Mode<'a> {
         self.median_ms.1 = self.median_ms.1.max(other.median_ms.1);
         self.without_quorum = self.without_quorum + other.without_quorum;
     }
+}
+
+/// The explanation of the `?` in the [costs](Mode::cost) of these modes, if they have any.
+#[must_use]
+pub fn missing_costs<'a>(modes: impl IntoIterator<Item = &'a Mode<'a>>) -> Option<String> {
+    let is_incomplete = |mode: &&Mode<'_>| mode.cost().iter().flatten().any(|it| it.contains('?'));
+    let modes = Vec::from_iter(modes.into_iter().filter(is_incomplete));
+    let lacks_follower =
+        |it: &&Mode<'_>| it.costs.iter().all(|it| it.role == Role::Leader) && !it.is_only_at_leader;
+    let reasons = modes
+        .iter()
+        .flat_map(|it| it.costs)
+        .flat_map(|it| it.missing.iter().copied());
+    let unserved = modes.iter().any(lacks_follower).then_some(Missing::UnservedRole);
+    (!modes.is_empty()).then(|| Missing::legend(reasons.chain(unserved)) + ".")
 }
 
 /// The read modes in the order in which they first appear.

@@ -34,9 +34,8 @@ impl Scenario {
     /// Why the long partition has no measurement.
     pub const NO_ISOLATIONS: &str = "late in the partition, the other nodes acknowledged no write, or the isolated node received \
                                      too few reads; if you set a low --rate, raise it; if no failover happened, raise --failover-time";
-    /// Why the round trips of a read are unknown.
-    pub const NO_ROUND_TRIPS: &str = "a read failed, the leader changed, or the latency did not grow by a whole number of \
-                                      delays, as when reads wait for a timer or a CPU; try an idle host";
+    /// Why the round trips of a read are unknown, if no node was measured.
+    pub const NO_ROUND_TRIPS: &str = "no client was served by a node with a known role";
 
     /// A scenario without runs.
     #[must_use]
@@ -78,9 +77,7 @@ impl Comparison {
         cells.filter_map(|(scenario, cell)| {
             let unmeasured = match scenario.name.as_str() {
                 Scenario::LONG_PARTITION => cell.isolations.is_empty().then_some(Scenario::NO_ISOLATIONS),
-                Scenario::READ_COST => (cell.costs.is_empty()
-                    || cell.costs.iter().any(|it| it.round_trips.is_none()))
-                .then_some(Scenario::NO_ROUND_TRIPS),
+                Scenario::READ_COST => cell.why_no_round_trips(),
                 _ => None,
             };
             let reason = match cell.outcome {
@@ -166,6 +163,19 @@ pub struct Cell {
 }
 
 impl Cell {
+    /// Why round trips are missing from its costs, if they are.
+    #[must_use]
+    pub fn why_no_round_trips(&self) -> Option<&'static str> {
+        let Some(cost) = self.costs.iter().find(|it| it.round_trips.is_none()) else {
+            return self.costs.is_empty().then_some(Scenario::NO_ROUND_TRIPS);
+        };
+        Some(
+            cost.missing
+                .first()
+                .map_or("the round trips were not measured", |it| it.text()),
+        )
+    }
+
     /// The cell of a read mode that the scenario did not test, for this reason.
     #[must_use]
     pub fn not_tested(contestant: &str, read_mode: &str, reason: &str) -> Self {

@@ -46,6 +46,10 @@ pub(super) struct Line<'a> {
 }
 
 impl<'a> Summary<'a> {
+    pub(super) fn missing_costs(&self) -> Option<String> {
+        super::missing_costs(self.lines.iter().map(|line| &line.mode))
+    }
+
     pub(super) fn has_costs(&self) -> bool {
         self.lines.iter().any(|it| !it.mode.costs.is_empty())
     }

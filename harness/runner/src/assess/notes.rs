@@ -17,6 +17,7 @@ use crate::recording::Symptoms;
 use crate::report::messages::Summary;
 use crate::report::scenario::describe_faults;
 use crate::workload::ops::OWN_RULE;
+use splitbrain_reports::read_cost::Missing;
 
 /// Sets the hints, the statistics, and the notes, which include both.
 pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {
@@ -189,23 +190,9 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
         format!("an in-doubt transaction was observed to hold its locks for up to {ms} ms, on {node}")
     }));
     notes.extend(facts.read_costs.iter().map(|cost| format!("read cost of {cost}")));
-    if facts
-        .read_costs
-        .iter()
-        .any(|it| it.round_trips.is_none() || it.bytes.is_none())
-    {
-        notes.push("? is a cost that could not be measured: the host was overloaded, a read failed or waited for a timer, or the leader changed".to_owned());
-    }
-    if plan.counts_syncs()
-        && facts
-            .read_costs
-            .iter()
-            .any(|it| it.syncs.is_none() && it.round_trips.is_some())
-    {
-        notes.push(
-            "the syncs of a read are unknown, because no node ever synced its data directory, or the measurements disagreed".to_owned(),
-        );
-    }
+    let missing = facts.read_costs.iter().flat_map(|it| it.missing.iter().copied());
+    let missing = Vec::from_iter(missing.filter(|it| *it != Missing::UnobservedDisks));
+    notes.extend((!missing.is_empty()).then(|| Missing::legend(missing)));
     if plan.options.read_cost.is_some() && facts.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }

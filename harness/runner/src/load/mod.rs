@@ -10,6 +10,7 @@ mod large_reads;
 mod latency;
 mod pace;
 pub(crate) mod propagation;
+mod quiescence;
 pub(crate) mod read_cost;
 pub mod response;
 mod served;

@@ -4,6 +4,7 @@ use splitbrain_reports::comparison::{Comparison, Mode, modes};
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::output::{Table, claim_glyph, wrap};
+use splitbrain_reports::comparison::missing_costs;
 
 const UNKNOWN: &str = "–";
 
@@ -47,14 +48,8 @@ pub(super) fn text(comparison: &Comparison, width: usize) -> String {
         }
         table.row(row);
     }
-    if modes
-        .iter()
-        .filter_map(Mode::cost)
-        .flatten()
-        .any(|it| it.contains('?'))
-    {
-        legend.push("?: could not be measured; syncs are counted only with /dev/fuse, and if the nodes sync their writes.");
-    }
+    let missing = missing_costs(&modes);
+    legend.extend(missing.as_deref());
     let legend = (!legend.is_empty()).then(|| wrap(&legend.join(" "), width) + "\n");
     format!("\n{}{}", table.render(width), legend.unwrap_or_default())
 }

@@ -174,6 +174,11 @@ impl Finished<'_> {
             if !is_tested {
                 let is_missed = cell.isolations.is_empty();
                 let reason = match is_missed {
+                    true if !cell.costs.is_empty()
+                        && let Some(why) = cell.why_no_round_trips() =>
+                    {
+                        why
+                    }
                     true => unmet(self.scenario, info.trusts_clocks),
                     false => {
                         "all clients stayed at the isolated leader, so no write could make its reads stale"

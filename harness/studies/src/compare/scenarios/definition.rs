@@ -114,7 +114,7 @@ impl Scenario {
             Self::ReadCost => [
                 splitbrain_reports::comparison::Scenario::READ_COST,
                 "Read cost",
-                "Single reads in an idle cluster, with and without a known delay between the nodes.",
+                "Single reads in an idle cluster, whose messages are delivered in rounds and counted.",
             ],
         }
     }
