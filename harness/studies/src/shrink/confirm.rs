@@ -105,6 +105,11 @@ impl Shrinker {
             }
             match self.once_with(setup, &options, further_repetitions, &mut step, &mut last) {
                 Ok(failed) => step.tally.count(failed),
+                Err(Stop::Budget)
+                    if step.tally.of >= rule::FRESH_MIN && step.tally.failed == step.tally.of =>
+                {
+                    break Ok(true);
+                }
                 Err(stop) => break Err(stop),
             }
         };
@@ -471,5 +476,44 @@ pub(super) mod tests {
         }
         // Of 1,200.
         assert!(weak_in_all <= 12, "{weak_in_all} fail too seldom");
+    }
+
+    #[test]
+    fn the_run_without_faults_is_tried_first() {
+        let (_, shrinker) = without_end(|_| 1.0, 1);
+        let first = &shrinker.bench.steps[1];
+        assert_eq!((first.change.as_str(), first.taken), ("without faults", true));
+        assert_eq!(faults(&shrinker.best.setup), 0);
+    }
+
+    #[test]
+    fn a_budget_that_ends_the_search_is_used() {
+        let needs: Rate = |setup| f64::from(u8::from(faults(setup) >= 2));
+        for seconds in (200..600).step_by(50) {
+            let (end, shrinker) = shrunk(needs, 1, Duration::from_secs(seconds), u32::MAX, None).unwrap();
+            let player = &shrinker.bench.player;
+            let one_step = player.estimate(&shrinker.best.setup) * (rule::FRESH_MIN + 1);
+            assert!(
+                end != End::Budget || player.left() < one_step,
+                "{:?} of {seconds} s",
+                player.left()
+            );
+        }
+    }
+
+    #[test]
+    fn a_result_that_sometimes_passes_repeats_its_faults() {
+        let rate: Rate = |setup| match faults(setup) {
+            0 => 0.0,
+            _ if setup.is_repeated() => 1.0,
+            _ => 0.7,
+        };
+        for (_, shrinker) in (0..20).filter_map(|seed| shrunk(rate, seed, HOURS, u32::MAX, None)) {
+            assert!(
+                shrinker.fresh.is_none_or(|it| it.failed == it.of),
+                "{:?}",
+                shrinker.fresh
+            );
+        }
     }
 }

@@ -313,11 +313,16 @@ fn try_smaller(shrinker: &mut Shrinker) -> (End, Option<Failure>) {
     let mut ended = shrinker.shrink();
     if matches!(ended, Err(Stop::Budget)) {
         // For this a part of the budget was kept.
-        if let Err(stop) = shrinker.confirm() {
+        if let Err(stop) = shrinker.confirm().and_then(|_| use_rest(shrinker)) {
             ended = Err(stop);
         }
     }
     shrinker.fall_back();
+    if ended.is_ok()
+        && let Err(stop @ (Stop::Signal(_) | Stop::Failed(_))) = shrinker.make_reliable()
+    {
+        ended = Err(stop);
+    }
     match ended {
         Ok(true) => (End::Minimal, None),
         Ok(false) => (End::Rounds, None),
@@ -325,6 +330,12 @@ fn try_smaller(shrinker: &mut Shrinker) -> (End, Option<Failure>) {
         Err(Stop::Signal(_)) => (End::Interrupted, None),
         Err(Stop::Failed(failure)) => (End::Failed, Some(failure)),
     }
+}
+
+/// Spends what the confirmation has left of the budget on the steps that still fit.
+fn use_rest(shrinker: &mut Shrinker) -> std::result::Result<bool, Stop> {
+    shrinker.is_finishing = true;
+    shrinker.shrink()
 }
 
 /// Measures the run at each speed, until it fails in most of its repetitions.

@@ -28,6 +28,8 @@ const RATE_MAX: f64 = 0.9;
 const ODDS: f64 = 50.0;
 /// How much less likely, for it to be given back.
 const ODDS_AGAINST: f64 = 20.0;
+/// If the budget ends a confirmation, this many fresh runs suffice, provided that all have failed.
+pub const FRESH_MIN: u32 = 3;
 /// What is undecided after so many fresh runs does not stand.
 pub const FRESH_MAX: u32 = 30;
 

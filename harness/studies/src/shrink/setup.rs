@@ -151,6 +151,12 @@ impl Setup {
         }
     }
 
+    /// The same load without faults, if it has faults that an option does not define.
+    pub(super) fn without_faults(&self) -> Option<Self> {
+        let has_faults = !self.schedule.events.is_empty() && self.options.control.is_none();
+        has_faults.then(|| self.with_timeline(self.timeline().only(&[])))
+    }
+
     /// Its faults `times` in a row, or until the first violation.
     pub(super) fn repeated(&self, times: NonZeroU32) -> Self {
         let (mut setup, once) = (self.clone(), self.timeline());

@@ -50,7 +50,8 @@ pub(super) fn candidates(stored: &Stored, same_nodes: bool) -> Vec<Candidate> {
         &stored.as_played,
     );
     if same_nodes {
-        return vec![named];
+        let first = without_faults(stored).map(|(what, setup)| (Origin::Diagnosis, what, setup));
+        return first.into_iter().chain([named]).collect();
     }
     let mut all = vec![whole(
         Origin::Original,
@@ -65,9 +66,18 @@ pub(super) fn candidates(stored: &Stored, same_nodes: bool) -> Vec<Candidate> {
         all.len()
     };
     all.splice(place..place, parts(Origin::Episode, episodes::candidates(stored)));
-    parts(Origin::Diagnosis, diagnosis::candidates(stored))
-        .chain(all)
-        .collect()
+    let smaller = Vec::from_iter(
+        without_faults(stored)
+            .into_iter()
+            .chain(diagnosis::candidates(stored)),
+    );
+    parts(Origin::Diagnosis, smaller).chain(all).collect()
+}
+
+/// The original run without its faults, if it has any.
+fn without_faults(stored: &Stored) -> Option<(String, Setup)> {
+    let setup = Setup::new(&stored.test, stored.test.faults.schedule.clone()).without_faults()?;
+    Some(("the run without faults".to_owned(), setup))
 }
 
 /// Measures the candidates until one fails often enough, and otherwise returns the best. `None` if none shows one of the bugs.

@@ -9,9 +9,12 @@ use super::setup::LONG_RUN;
 use super::timeline::{Quiet, Timeline};
 use super::trial::Shrinker;
 use crate::units::Span;
+use std::num::NonZeroU32;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
 const ROUNDS_MAX: u32 = 8;
+/// How often an unreliable result repeats its faults.
+const RELIABLE_REPEATS: NonZeroU32 = NonZeroU32::new(4).unwrap();
 /// How long load goes on after the moment at which the failure was seen. The next run may show it a little later.
 const MARGINS_MS: [u64; 2] = [500, 1_500];
 /// The shortest load that is tried as such, whenever the failure was seen.
@@ -44,6 +47,9 @@ const WORTH_SLOWER: f64 = 0.75;
 impl Shrinker {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
+        if let Some(setup) = self.best.setup.without_faults() {
+            self.fails("without faults", &setup)?;
+        }
         if self.best.setup.is_repeated() && self.best.setup.has_triggers() {
             return self.shrink_repeated();
         }
@@ -81,8 +87,10 @@ impl Shrinker {
 
     /// Removes only faults from a repeated schedule. Its triggers count messages and syncs, so another load would move them.
     fn shrink_repeated(&mut self) -> Result<bool, Stop> {
-        self.taken.push(self.best.setup.clone());
-        self.confirm()?;
+        if self.fresh.is_none() {
+            self.taken.push(self.best.setup.clone());
+            self.confirm()?;
+        }
         for _ in 0..ROUNDS_MAX {
             let before = self.best.setup.fingerprint();
             // Each fault depends on those before it, so the subsets of delta debugging would seldom fail.
@@ -104,6 +112,17 @@ impl Shrinker {
             }
         }
         Ok(false)
+    }
+
+    /// Repeats the faults of a result that sometimes passes, if that makes it fail reliably. It stops at its first violation.
+    pub(super) fn make_reliable(&mut self) -> Result<(), Stop> {
+        let setup = &self.best.setup;
+        let has_passed = self.fresh.is_some_and(|it| it.failed < it.of);
+        if has_passed && !setup.is_repeated() && setup.without_faults().is_some() {
+            self.taken.push(setup.repeated(RELIABLE_REPEATS));
+            self.confirm()?;
+        }
+        Ok(())
     }
 
     /// Nothing after the moment at which the failure was seen.

@@ -191,6 +191,8 @@ pub(super) struct Shrinker {
     pub(super) keep_nodes: bool,
     /// What was tried and is not taken for failing.
     pub(super) passed: BTreeSet<String>,
+    /// Whether the rest of the budget is too small to reserve a part, so that each step is confirmed at once.
+    pub(super) is_finishing: bool,
 }
 
 impl Shrinker {
@@ -214,6 +216,7 @@ impl Shrinker {
             taken: Vec::new(),
             keep_nodes,
             passed: BTreeSet::new(),
+            is_finishing: false,
         }
     }
 
@@ -222,7 +225,10 @@ impl Shrinker {
     fn reserve(&self, setup: &Setup) -> Duration {
         let player = &self.bench.player;
         let budget = player.left() + player.elapsed();
-        (player.estimate(setup) * FRESH_RUNS).min(budget / RESERVED_PART)
+        match self.is_finishing {
+            true => player.estimate(setup) * rule::FRESH_MIN,
+            false => (player.estimate(setup) * FRESH_RUNS).min(budget / RESERVED_PART),
+        }
     }
 
     /// Whether a smaller run fails, by the rule; then it is the best.
@@ -263,6 +269,9 @@ impl Shrinker {
                 self.taken.push(best.setup.clone());
                 self.drop_best();
                 self.best = best;
+                if self.is_finishing {
+                    return self.confirm();
+                }
                 Ok(true)
             }
             (taken, last) => {
@@ -270,7 +279,11 @@ impl Shrinker {
                 if matches!(taken, Ok(false)) {
                     self.passed.insert(fingerprint);
                 }
-                taken.map(|_| false)
+                match taken {
+                    // A later candidate may be short enough.
+                    Err(Stop::Budget) if self.is_finishing => Ok(false),
+                    taken => taken.map(|_| false),
+                }
             }
         }
     }
