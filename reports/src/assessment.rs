@@ -53,7 +53,7 @@ pub struct Finding {
     pub rule: String,
     /// How it failed, in a form that is the same in every run: `stale-read`, or the normalized message of a crash.
     pub anomaly: Option<String>,
-    /// The forbidden log line or the server's error, without the parts that differ between runs.
+    /// The name of a workload's rule. Otherwise the forbidden log line or the server's error, without the parts that differ between runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The source line at which a node crashed, such as `log.rs:10`, if its output names one.

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 pub use crate::groups::GroupRecord;
 use serde::{Deserialize, Serialize};
-pub use splitbrain_check::{Answered, Counterexample, CounterexampleOp, CycleStep, FaultInForce};
+pub use splitbrain_check::{
+    Answered, Counterexample, CounterexampleOp, CycleStep, FaultInForce, ViolatedRule,
+};
 pub use splitbrain_checker::ClaimVerdict;
 
 use crate::assertions::{Assertion, SATISFIED};
@@ -146,6 +148,9 @@ pub struct Claim {
     pub staleness: StalenessFigures,
     /// Latency of its reads.
     pub read_latency_ms: LatencyMs,
+    /// The violated rules, if the workload names its rules. Each is a finding.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<ViolatedRule>,
 }
 
 /// A scheduled fault and the evidence that it took effect.

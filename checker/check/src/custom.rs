@@ -10,6 +10,7 @@ use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
 
 use crate::Effect;
+use crate::ViolatedRule;
 
 /// Decides whether the history of a workload is correct.
 pub trait Checker: Sync {
@@ -28,6 +29,14 @@ pub trait Checker: Sync {
     /// # Errors
     /// If a call does not belong to the workload.
     fn check(&self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall>;
+
+    /// Like [`check`](Self::check), with each violated rule of a checker that has several. The verdict has the first.
+    ///
+    /// # Errors
+    /// As [`check`](Self::check).
+    fn check_rules(&self, calls: &[Call], limits: &Options) -> Result<(Verdict, Vec<ViolatedRule>), BadCall> {
+        Ok((self.check(calls, limits)?, Vec::new()))
+    }
 
     /// Whether a violation in a prefix of a history is one of the whole history, so that `--stop-on-violation` may end the run.
     fn is_prefix_closed(&self) -> bool {

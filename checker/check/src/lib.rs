@@ -47,7 +47,7 @@ pub use outcome::{Certified, Left, Outcome};
 pub use prepare::{as_registers, native_model, prepare};
 pub use registers::{Registers, held_over};
 pub use selected::{Selected, Workload};
-pub use stored::{Answered, Counterexample, CounterexampleOp, CycleStep, FaultInForce};
+pub use stored::{Answered, Counterexample, CounterexampleOp, CycleStep, FaultInForce, ViolatedRule};
 pub use streamed::Streamed;
 
 /// A history in one of its representations. None is copied to select an algorithm.

@@ -6,6 +6,7 @@ use splitbrain_checker::certificate::{Certificate, NoCertificate};
 use splitbrain_checker::linearizable::UnknownReason;
 use splitbrain_isolation::{Level, Proof};
 
+use crate::ViolatedRule;
 use crate::explanation::Explanation;
 use crate::{Counterexample, Model};
 
@@ -38,6 +39,8 @@ pub struct Outcome {
     pub warnings: Vec<String>,
     /// The anomalies that occurred although the isolation level held.
     pub allowed: Vec<String>,
+    /// The violated rules of a custom checker that names them.
+    pub rules: Vec<ViolatedRule>,
 }
 
 /// What shows a verdict, or why nothing does.
@@ -95,6 +98,7 @@ impl Outcome {
             certificate: None,
             warnings: Vec::new(),
             allowed: Vec::new(),
+            rules: Vec::new(),
         }
     }
 }

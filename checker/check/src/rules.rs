@@ -133,16 +133,17 @@ pub(crate) fn by_custom(
     let exists = |call: &u32| (*call as usize) < calls.calls.len();
     // The run must still get its results and its report.
     let checked = catch_unwind(AssertUnwindSafe(|| {
-        let check = |calls: &[Call]| checker.check(calls, &options.limits());
-        match check(&calls.calls) {
-            Ok(custom::Verdict::Valid) if has_unordered_sessions(read, calls) => {
-                check(&in_file_order(&calls.calls)).map(|verdict| from_file_order(verdict, read.format))
+        match checker.check_rules(&calls.calls, &options.limits()) {
+            Ok((custom::Verdict::Valid, _)) if has_unordered_sessions(read, calls) => {
+                let verdict = checker.check(&in_file_order(&calls.calls), &options.limits())?;
+                Ok((from_file_order(verdict, read.format), Vec::new()))
             }
             checked => checked,
         }
     }));
     let checked = checked.map_err(|_| Error::Panicked(name))?;
-    let verdict = match checked.map_err(|bad| bad_call(read, file, &bad))? {
+    let (verdict, rules) = checked.map_err(|bad| bad_call(read, file, &bad))?;
+    let verdict = match verdict {
         custom::Verdict::Valid => Verdict::Valid,
         custom::Verdict::Unknown(why) => Verdict::Unknown(why),
         custom::Verdict::Invalid(found) if exists(&found.culprit) && found.calls.iter().all(exists) => {
@@ -178,6 +179,11 @@ pub(crate) fn by_custom(
         warnings: Vec::new(),
     };
     let mut outcome = of_report(calls, report, OWN_RULE, Model::Custom(checker), true);
+    if outcome.verdict == ClaimVerdict::Invalid {
+        let others = rules.iter().skip(1).map(|it| format!("; also, {}", it.reason));
+        outcome.reason.extend(others);
+        outcome.rules = rules;
+    }
     outcome
         .explanation
         .iter_mut()

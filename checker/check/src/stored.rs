@@ -144,3 +144,14 @@ impl CounterexampleOp {
         (self.process_name.clone()).unwrap_or_else(|| self.process.to_string())
     }
 }
+
+/// The first violation of one of a workload's rules.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViolatedRule {
+    /// The name of the rule, which is the same in every run.
+    pub name: String,
+    /// What is wrong, in a sentence.
+    pub reason: String,
+    /// When the operations that show it had ended, on the history's clock.
+    pub time_ns: u64,
+}

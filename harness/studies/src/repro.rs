@@ -62,14 +62,15 @@ const ATTEMPTS: &str = "repro.jsonl";
 pub(crate) struct Attempt {
     pub(crate) verdict: RunVerdict,
     /// Whether it showed a bug of the original run.
-    pub(crate) same_claim: bool,
+    #[serde(rename = "same_claim")]
+    pub(crate) same_bug: bool,
 }
 
 impl Attempt {
     fn of(original: &RunResults, results: &RunResults) -> Self {
         Self {
             verdict: results.verdict,
-            same_claim: is_reproduced(original, results),
+            same_bug: is_reproduced(original, results),
         }
     }
 
@@ -102,8 +103,7 @@ struct Found {
     times: u32,
     /// Runs with a violation.
     violations: u32,
-    /// Runs that violated a claim that the stored run violated too.
-    same_claim: u32,
+
     /// Runs that showed a bug of the stored run.
     same_bug: u32,
     /// Runs without a verdict.
@@ -142,7 +142,7 @@ pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> R
         assessment: Assessment::default(),
         times: options.times,
         violations: 0,
-        same_claim: 0,
+
         same_bug: 0,
         without_verdict: 0,
         same_error: 0,
@@ -170,9 +170,9 @@ pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> R
             }
             RunVerdict::Unknown | RunVerdict::HarnessError => found.without_verdict += 1,
         }
-        found.same_claim += u32::from(breaks_the_same(&was, &results));
+
         let attempt = Attempt::of(&was, &results);
-        found.same_bug += u32::from(attempt.same_claim);
+        found.same_bug += u32::from(attempt.same_bug);
         if let Err(error) = attempt.append_to(&folder) {
             output::note_once(&format!(
                 "note: `report --bug` cannot count these runs: {ATTEMPTS}: {error}"
@@ -311,19 +311,6 @@ fn draws_others(test: &Plan) -> bool {
     !config::drawn(test).is_ok_and(|drawn| faults(drawn) == faults(test.faults.schedule.clone()))
 }
 
-/// Whether a claim that was broken then is broken now.
-fn breaks_the_same(was: &RunResults, now: &RunResults) -> bool {
-    use splitbrain_reports::results::{Claim, ClaimVerdict};
-    let broken = |claim: &&Claim| claim.verdict == ClaimVerdict::Invalid;
-    let is_broken_now = |then: &Claim| {
-        now.claims
-            .iter()
-            .filter(broken)
-            .any(|claim| (&claim.read_mode, &claim.claim) == (&then.read_mode, &then.claim))
-    };
-    was.claims.iter().filter(broken).any(is_broken_now)
-}
-
 #[cfg(test)]
 mod tests {
     use splitbrain_nemesis::schedule::Schedule;
@@ -395,7 +382,7 @@ mod tests {
             crate::samples::run(&[]),
         ];
         assert_eq!(
-            runs.map(|it| Attempt::of(&original, &it).same_claim),
+            runs.map(|it| Attempt::of(&original, &it).same_bug),
             [true, false, false]
         );
     }

@@ -82,6 +82,34 @@ pub(super) fn former_defaults(arguments: &[String]) -> Vec<String> {
     keys.into_iter().chain(timing).map(str::to_owned).collect()
 }
 
+/// Converts version 1 of a unit's record, whose signatures also stood for warnings and unconfirmed findings.
+#[must_use]
+pub fn record(mut record: Value) -> Value {
+    let (mut findings, mut warnings) = (Vec::new(), Vec::new());
+    for signature in elements(&mut record, "signatures") {
+        let anomaly = signature["anomaly"].as_str().unwrap_or_default();
+        if signature["read_mode"] == "warning" && signature["model"] == "warning" {
+            warnings.push(anomaly.to_owned());
+            continue;
+        }
+        let unconfirmed = anomaly.strip_prefix("unconfirmed ");
+        findings.push(serde_json::json!({
+            "id": signature["id"],
+            "system": signature["subject"],
+            "subject": signature["read_mode"],
+            "rule": signature["model"],
+            "anomaly": unconfirmed.unwrap_or(anomaly),
+            "shape": signature["shape"],
+            "confirmed": unconfirmed.is_none(),
+        }));
+    }
+    if let Some(fields) = record.as_object_mut() {
+        fields.insert("findings".to_owned(), findings.into());
+        fields.insert("warnings".to_owned(), warnings.into());
+    }
+    record
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

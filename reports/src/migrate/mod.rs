@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-pub use campaign::{event, setup};
+pub use campaign::{event, record, setup};
 pub use commands::{argument, command, hashed_argument};
 pub use night::{FinishedUnit, night};
 pub(crate) use results::results;

@@ -16,8 +16,9 @@ import json
 import os
 import socketserver
 import sys
+import traceback
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 Message = dict[str, Any]
@@ -103,6 +104,14 @@ class Violation:
 
     reason: str
     ops: Sequence[Op]
+    rule: str | None = None
+    """The name of the violated rule. Each rule is a bug of its own. By default, it is derived from the calling statement."""
+    callers: list[tuple[str, str, int]] = field(init=False, repr=False, compare=False)
+    """The file, function and line of each call that led to it, the innermost first."""
+
+    def __post_init__(self) -> None:
+        frames = traceback.walk_stack(sys._getframe(2))
+        object.__setattr__(self, "callers", [(it.f_code.co_filename, it.f_code.co_name, line) for it, line in frames])
 
 
 class Store:

@@ -6,10 +6,15 @@ messages.
 
 from __future__ import annotations
 
+import ast
 import dataclasses
+import functools
+import hashlib
 import importlib.util
 import inspect
+import itertools
 import json
+import linecache
 import os
 import re
 import signal
@@ -502,25 +507,53 @@ class Model:
         history = list(map(self.decoded, history))
         check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
         arguments, started = repr(history), time.monotonic()
-        violation = self.violation(ops)
+        violations = self.violations(ops)
         is_repeated = time.monotonic() - started < REPEATED_CHECK_SECONDS_MAX
         if repr(history) != arguments:
             raise misuse(check, "it modified the history; work on a copy instead")
-        if is_repeated and violation != self.violation(ops):
+        if is_repeated and violations != self.violations(ops):
             raise misuse(check, "it is not deterministic; make its result depend only on the history")
-        return {} if violation is None else {"violation": violation}
+        return {"violations": violations}
 
-    def violation(self, history: tuple[Op, ...]) -> Message | None:
+    def violations(self, history: tuple[Op, ...]) -> list[Message]:
+        """Returns the first violation of each rule."""
         check = self.workload.check
-        found = check(history)
-        if found is None:
-            return None
-        if isinstance(found, GeneratorType):
-            raise misuse(check, "it returned a generator; return the first Violation instead of yielding it")
-        ops = list(found.ops) if isinstance(found, splitbrain.Violation) and isinstance(found.ops, Iterable) else []
-        if not ops or not all(isinstance(op, Op) for op in ops):
-            raise misuse(check, f"it returned {found!r}; return None, or a Violation with a nonempty list of operations")
-        return {"reason": found.reason, "ops": [op.position for op in ops]}
+        returned = check(history)
+        is_several = isinstance(returned, (list, tuple, GeneratorType))
+        by_rule: dict[str, Message] = {}
+        for found in with_returned(iter_all(returned)) if is_several else [returned]:
+            if found is None:
+                continue
+            ops = list(found.ops) if isinstance(found, splitbrain.Violation) and isinstance(found.ops, Iterable) else []
+            if not ops or not all(isinstance(op, Op) for op in ops):
+                raise misuse(check, f"it returned {found!r}; return None, or Violations with a nonempty list of operations")
+            rule, place = (str(found.rule), "") if found.rule else default_rule(tuple(found.callers))
+            by_rule.setdefault(rule, {"rule": rule, "reason": f"{found.reason}{place}", "ops": [op.position for op in ops]})
+        return list(by_rule.values())
+
+
+def iter_all(items: Iterable[Any]) -> Generator[Any, None, Any]:
+    return (yield from items)
+
+
+@functools.cache
+def default_rule(callers: tuple[tuple[str, str, int], ...]) -> tuple[str, str]:
+    """Returns the name of the rule that these calls report, and its place for a message.
+
+    The name depends on the text of the statements, and not on their lines, so that other edits of the file keep it.
+    """
+    own = list(itertools.takewhile(lambda call: call[0] != default_rule.__wrapped__.__code__.co_filename, callers))
+    file, function, line = own[0]
+    digest = hashlib.sha256(repr([statement_at(path, number) for path, _, number in own]).encode()).hexdigest()
+    return f"{function}#{digest[:6]}", f" ({os.path.basename(file)}:{line})"
+
+
+def statement_at(path: str, line: int) -> tuple[str, int]:
+    """Returns the innermost statement with this line, and the number of equal statements before it."""
+    nodes = [node for node in ast.walk(ast.parse("".join(linecache.getlines(path)))) if isinstance(node, ast.stmt)]
+    nodes = sorted((node for node in nodes if node.lineno <= line), key=lambda node: (node.lineno, node.col_offset))
+    texts = [ast.unparse(node).partition("\n")[0] for node in nodes]
+    return (texts[-1], texts.count(texts[-1]) - 1) if texts else ("", line)
 
 
 def serve_model(path: str) -> None:

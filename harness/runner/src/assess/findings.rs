@@ -8,6 +8,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT};
 
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::output;
+use splitbrain_reports::results::ViolatedRule;
 
 /// Fewer missed writes may all have been overwritten before anything could observe them again.
 const MISSED_WRITES_MIN: u64 = 15;
@@ -27,10 +28,34 @@ pub(crate) fn of_claim(claim: &Claim) -> Finding {
     finding
 }
 
-/// A finding for each violated claim.
+/// Divides the finding of a claim into one for each rule that it names. The counterexample is that of the first.
+pub(crate) fn by_rule(claim: &Claim, finding: Finding) -> Vec<Finding> {
+    if claim.rules.is_empty() {
+        return vec![finding];
+    }
+    let of_rule = |(at, rule): (usize, &ViolatedRule)| {
+        let mut own = if at == 0 {
+            finding.clone()
+        } else {
+            Finding::of_claim(claim, "")
+        };
+        own.summary = format!(
+            "{}: {}",
+            output::breaks(&claim.read_mode, &claim.claim),
+            rule.reason
+        );
+        (own.message, own.time_ns) = (Some(rule.name.clone()), Some(rule.time_ns));
+        own
+    };
+    claim.rules.iter().enumerate().map(of_rule).collect()
+}
+
+/// The findings of the violated claims.
 pub(crate) fn of_claims(claims: &[Claim]) -> Vec<Finding> {
     let violated = claims.iter().filter(|it| it.verdict == ClaimVerdict::Invalid);
-    violated.map(of_claim).collect()
+    violated
+        .flat_map(|claim| by_rule(claim, of_claim(claim)))
+        .collect()
 }
 
 /// What became of the writes that the reads of these read modes missed, if the history shows that.

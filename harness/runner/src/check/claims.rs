@@ -194,6 +194,7 @@ fn report(
         verdict: finding.verdict,
         anomaly: finding.anomaly.clone(),
         shape: finding.shape.clone(),
+        rules: finding.rules.clone(),
         shown_by: finding
             .counterexample
             .iter()
@@ -228,6 +229,7 @@ fn unknown_claim(plan: &Plan, mode: &JudgedMode, reason: String) -> Claim {
         claim: mode.claim.clone(),
         claim_overridden: mode.claim_overridden,
         lacks_operations: false,
+        rules: Vec::new(),
         promise: mode.promise.clone(),
         verdict: ClaimVerdict::Unknown,
         reason,

@@ -298,6 +298,7 @@ again   splitbrain run --seed 7
 
     fn results() -> RunResults {
         let claim = |read_mode: &str, claim: &str, held: &str, verdict| Claim {
+            rules: Vec::new(),
             system: "raft".into(),
             read_mode: read_mode.into(),
             claim: claim.into(),

@@ -140,6 +140,7 @@ mod tests {
             claim: "linearizable".into(),
             claim_overridden: false,
             lacks_operations: false,
+            rules: Vec::new(),
             promise: String::new(),
             verdict,
             reason: "process 5 read <3> ]]> \x1b]0;title\x07 \u{fffe}".into(),

@@ -27,6 +27,7 @@ use crate::failure::{Failure, Result};
 use crate::workload::checker::{Checker, Verdict};
 use crate::workload::ops::{self, Effect, OWN_RULE};
 use crate::workload::{Mix, Model, OpGenerator, Ops, Workload};
+use splitbrain_reports::results::ViolatedRule;
 
 /// The default rate. The search asks the program about every step, so it is slower than with a built-in model.
 const RATE: f64 = 200.0;
@@ -190,14 +191,23 @@ impl Checker for Program {
     }
 
     fn check(&self, calls: &[Call], limits: &Options) -> std::result::Result<Verdict, BadCall> {
+        Ok(self.check_rules(calls, limits)?.0)
+    }
+
+    fn check_rules(
+        &self,
+        calls: &[Call],
+        limits: &Options,
+    ) -> std::result::Result<(Verdict, Vec<ViolatedRule>), BadCall> {
         let Some(launch) = &self.launch else {
-            return Ok(Verdict::Unknown(NOT_STARTED.to_owned()));
+            return Ok((Verdict::Unknown(NOT_STARTED.to_owned()), Vec::new()));
         };
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let running = session.get_or_insert_with(|| Session::start(launch));
         let running = running.as_mut().map_err(|error| error.clone())?;
         self.described_reads.get_or_init(|| running.reads().clone());
         let verdict = running.check(calls, limits);
+        let rules = std::mem::take(&mut running.violated);
         // A rule about the whole history may rely on the final operations, as one about a drained queue does.
         let is_premature = !self.is_sequential && self.awaits_final.load(Ordering::Relaxed);
         let verdict = verdict.map(|verdict| match verdict {
@@ -208,6 +218,8 @@ impl Checker for Program {
             verdict => verdict,
         });
         // A run reports the first error of its model. `check` continues with its next file.
-        verdict.inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))
+        let verdict =
+            verdict.inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))?;
+        Ok((verdict, rules))
     }
 }

@@ -13,7 +13,9 @@ use splitbrain_checker::model::BadCall;
 use super::json::{Event, Op, text};
 use super::process::{Launch, NoResponse, Process};
 use super::search::{Restart, Search, Transitions};
+use crate::output;
 use crate::workload::checker::{Verdict, Violation};
+use splitbrain_reports::results::ViolatedRule;
 
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;
@@ -47,6 +49,8 @@ pub(super) struct Session {
     transitions: Transitions,
     /// Whether a request timed out, so that the program must be started again.
     is_interrupted: bool,
+    /// The rules that the last history violated.
+    pub(super) violated: Vec<ViolatedRule>,
 }
 
 /// An error of the model that concerns no particular call.
@@ -71,6 +75,7 @@ impl Session {
             process: Process::start(&seeded).map_err(model_error)?,
             transitions: Transitions::default(),
             is_interrupted: false,
+            violated: Vec::new(),
         })
     }
 
@@ -204,9 +209,12 @@ impl Session {
         #[serde(deny_unknown_fields)]
         struct Checked {
             violation: Option<Found>,
+            #[serde(default)]
+            violations: Vec<Found>,
         }
         #[derive(Deserialize)]
         struct Found {
+            rule: Option<String>,
             reason: String,
             ops: Vec<u32>,
         }
@@ -214,23 +222,35 @@ impl Session {
         let checked: Checked =
             self.process
                 .ask_until("check", &format!(",\"history\":{history}"), deadline)?;
-        let Some(Found { reason, ops }) = checked.violation else {
-            return Ok(Verdict::Valid);
-        };
-        match ops
-            .last()
-            .filter(|_| ops.iter().all(|op| (*op as usize) < calls.len()))
-        {
-            Some(&culprit) => Ok(Verdict::Invalid(Violation {
-                kind: "violation",
-                reason,
-                culprit,
-                calls: ops,
-            })),
-            None => Err(Stop::Error(model_error(
-                self.process
-                    .error("a violation must list operations of the history"),
-            ))),
+        let mut verdict = Verdict::Valid;
+        for Found { rule, reason, ops } in checked.violation.into_iter().chain(checked.violations) {
+            let shown: Option<Vec<&Call>> = ops.iter().map(|op| calls.get(*op as usize)).collect();
+            let times = shown
+                .iter()
+                .flatten()
+                .map(|call| call.completed_ns.unwrap_or(call.invoked_ns));
+            let Some((&culprit, time_ns)) = ops.last().zip(times.max()) else {
+                let problem = "a violation must list operations of the history";
+                return Err(Stop::Error(model_error(self.process.error(problem))));
+            };
+            let name = rule.unwrap_or_else(|| output::normalized(&reason));
+            if verdict == Verdict::Valid {
+                let (kind, reason) = ("violation", reason.clone());
+                verdict = Verdict::Invalid(Violation {
+                    kind,
+                    reason,
+                    culprit,
+                    calls: ops,
+                });
+            }
+            if self.violated.iter().all(|it| it.name != name) {
+                self.violated.push(ViolatedRule {
+                    name,
+                    reason,
+                    time_ns,
+                });
+            }
         }
+        Ok(verdict)
     }
 }

@@ -386,9 +386,9 @@ fn reproducibility(extras: &Extras) -> String {
     let attempts = || extras.attempts.iter();
     let with = |verdict| attempts().filter(|attempt| attempt.verdict == verdict).count();
     let (all, passed) = (extras.attempts.len(), with(RunVerdict::Pass));
-    let same = attempts().filter(|attempt| attempt.same_claim).count();
+    let same = attempts().filter(|attempt| attempt.same_bug).count();
     let other = attempts()
-        .filter(|attempt| attempt.verdict == RunVerdict::Violation && !attempt.same_claim)
+        .filter(|attempt| attempt.verdict == RunVerdict::Violation && !attempt.same_bug)
         .count();
     if all > 0 {
         let _ = write!(
@@ -461,6 +461,7 @@ mod tests {
             claim: "linearizable".to_owned(),
             claim_overridden: false,
             lacks_operations: false,
+            rules: Vec::new(),
             promise: "linearizable".to_owned(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),
@@ -489,7 +490,7 @@ mod tests {
             counterexample: Some(example),
             ..RunResults::default()
         };
-        let attempt = |verdict, same_claim| Attempt { verdict, same_claim };
+        let attempt = |verdict, same_bug| Attempt { verdict, same_bug };
         let extras = Extras {
             attempts: vec![
                 attempt(RunVerdict::Violation, true),

@@ -71,7 +71,9 @@ impl Identity {
     /// Whether an occurrence may be another anomaly of this bug. A run reports only the first anomaly of each claim, and one
     /// defect can cause almost any of them.
     pub(crate) fn may_vary_as(&self, found: &Occurrence) -> bool {
-        self.symptom.is_violation() && found.symptom.is_violation()
+        [&self.symptom, &found.symptom]
+            .iter()
+            .all(|it| it.is_violation() && !it.is_specific())
     }
 
     /// Whether both are crashes at the same source line.

@@ -10,6 +10,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 use super::{Checks, Faults};
 use crate::assess::names::{FAULTS_REACHED_SYSTEM, SCOPES_REACHED};
 use crate::blame::is_of_updates;
+use crate::workload::ops::OWN_RULE;
 
 /// What a bug does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -167,7 +168,40 @@ impl Symptom {
 
     /// Whether it names its cause, so that different bugs do not share it.
     pub(crate) fn is_specific(&self) -> bool {
-        self.is_assertion() || self.crash_message().is_some()
+        self.is_assertion() || self.crash_message().is_some() || self.rule_name().is_some()
+    }
+
+    /// The name of the workload's rule that it violates.
+    fn rule_name(&self) -> Option<&str> {
+        match self {
+            Self::Other { rule, message, .. } if rule == OWN_RULE => message.as_deref(),
+            _ => None,
+        }
+    }
+
+    /// Whether it may be a violation of any rule of its workload, and `other` names one.
+    pub(crate) fn lacks_rule_of(&self, other: &Self) -> bool {
+        other.rule_name().is_some() && *self == other.without_message()
+    }
+
+    /// Whether it is a crash without a message, and `other` has its exit status.
+    pub(crate) fn has_exit_of(&self, other: &Self) -> bool {
+        match (self, other) {
+            (
+                Self::Other {
+                    anomaly: Some(status),
+                    ..
+                },
+                Self::Other {
+                    anomaly: Some(exit), ..
+                },
+            ) => {
+                self.is(FindingKind::Crash)
+                    && other.is(FindingKind::Crash)
+                    && exit.split(": ").next() == Some(status)
+            }
+            _ => false,
+        }
     }
 
     fn crash_message(&self) -> Option<&str> {
@@ -287,6 +321,9 @@ fn misses_writes(finding: &Finding) -> bool {
 impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Other { subject, .. } if let Some(name) = self.rule_name() => {
+                write!(f, "{subject} violates the rule `{name}`")
+            }
             Self::Updates => f.write_str("updates are lost or get wrong responses"),
             Self::StaleReads { subject, rule } => write!(f, "{subject} reads are stale, which is not {rule}"),
             Self::MissedWrites { subject, rule } => {

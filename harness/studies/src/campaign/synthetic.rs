@@ -4,8 +4,7 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
 
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::{Plan, Unit};
-use crate::campaign::storage::record::{Circumstances, Judged, Record};
-use crate::campaign::tracking::signature::Signature;
+use crate::campaign::storage::record::{Circumstances, Judged, Record, UnitFinding};
 use splitbrain_runner::config::registry::Registry;
 
 /// A plan of so many units, half of them of a mutant.
@@ -38,6 +37,7 @@ pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) 
     record.claims = vec![Judged {
         read_mode: read_mode.clone(),
         claim: claim.clone(),
+        stale_reads: 0,
         verdict: match verdict {
             RunVerdict::Violation => ClaimVerdict::Invalid,
             RunVerdict::Pass => ClaimVerdict::Valid,
@@ -45,13 +45,14 @@ pub(super) fn record(plan: &Plan, unit: &Unit, verdict: RunVerdict, name: &str) 
         },
     }];
     if verdict == RunVerdict::Violation {
-        record.signatures = vec![Signature {
+        record.findings = vec![UnitFinding {
             id: format!("{}-{name}", unit.subject()),
-            subject: unit.subject(),
-            read_mode,
-            model: claim,
+            system: unit.subject(),
+            subject: read_mode,
+            rule: claim,
             anomaly: "stale-read".to_owned(),
             shape: None,
+            confirmed: true,
         }];
     }
     record

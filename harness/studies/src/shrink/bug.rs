@@ -79,7 +79,8 @@ impl Bug {
         if has_mutant {
             return vec![bugs.remove(0).widened(Scope::Mutant)];
         }
-        if violations.len() > 1 && of_histories.all(is_violated) {
+        let has_rules = violations.iter().any(|it| it.message.is_some());
+        if violations.len() > 1 && !has_rules && of_histories.all(is_violated) {
             // A bug that violates every read mode need not do so in a shorter run.
             let mut all = Self::of_finding(violations[0], results);
             for finding in &violations[1..] {
@@ -113,7 +114,7 @@ impl Bug {
 
     fn shows_as(&self, finding: &Finding, results: &RunResults) -> bool {
         let (found, symptom) = (Occurrence::of_finding(finding, results), &self.identity.symptom);
-        let is_of_claim = |it: &Target| it.of_any_kind().covers(&Target::of_finding(finding));
+        let is_of_claim = |it: &Target| (&it.read_mode, &it.model) == (&finding.subject, &finding.rule);
         let has_claim = self.targets.iter().any(is_of_claim);
         let is_stale = matches!(found.symptom, Symptom::StaleReads { .. });
         match self.scope {
@@ -122,13 +123,8 @@ impl Bug {
             _ if self.identity.is(&found, &single_build()) && (has_claim || !found.symptom.is_vague()) => {
                 true
             }
-            // A crash without a message is identified by its exit status.
             Scope::Symptom | Scope::Anomalies if finding.kind == FindingKind::Crash => {
-                !symptom.is_specific()
-                    && self
-                        .targets
-                        .iter()
-                        .any(|it| it.covers(&Target::of_finding(finding)))
+                symptom.has_exit_of(&found.symptom)
             }
             Scope::Symptom => has_claim && symptom.may_seem_lost_in(results),
             Scope::Anomalies => {

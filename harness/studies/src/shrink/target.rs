@@ -1,4 +1,4 @@
-//! The failure that is kept while all else goes.
+//! The description of a finding, and its time in a schedule.
 
 use serde::{Deserialize, Serialize};
 use splitbrain_nemesis::schedule::Schedule;
@@ -8,7 +8,7 @@ use splitbrain_runner::report::scenario::preceding_fault;
 
 const NS_PER_MS: u64 = 1_000_000;
 
-/// What a failure is known by here: by less than in the signatures of campaigns, since the system is always the same.
+/// A finding as `shrunk.json` names it. It only describes a bug, which its `Symptom` identifies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Target {
     /// The read mode, or several judged together.
@@ -56,19 +56,6 @@ impl Target {
             anomaly: None,
             ..self.clone()
         }
-    }
-
-    /// Whether another failure is the same.
-    pub(super) fn covers(&self, other: &Self) -> bool {
-        // A crash without a message is identified by its exit status.
-        let without_message = other
-            .anomaly
-            .as_deref()
-            .and_then(|it| Some(it.split_once(": ")?.0));
-        let is_of_kind = self.anomaly.is_none()
-            || self.anomaly == other.anomaly
-            || self.anomaly.as_deref() == without_message;
-        is_of_kind && (&self.read_mode, &self.model) == (&other.read_mode, &other.model)
     }
 
     /// When it was seen in a run of this schedule: the end of the last op of its counterexample, in milliseconds from the
@@ -156,6 +143,7 @@ pub(crate) mod tests {
             claim: target.model.clone(),
             claim_overridden: false,
             lacks_operations: false,
+            rules: Vec::new(),
             promise: String::new(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),

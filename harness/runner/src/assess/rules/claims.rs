@@ -15,7 +15,9 @@ const QUOTED_MAX: usize = 4;
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let claims = &run.examined.checked.claims;
     let violated = claims.iter().filter(|it| it.verdict == ClaimVerdict::Invalid);
-    let findings = violated.map(|claim| Outcome::Finding(finding(run, claim)));
+    let findings = violated
+        .flat_map(|claim| findings::by_rule(claim, finding(run, claim)))
+        .map(Outcome::Finding);
     claims
         .iter()
         .cloned()

@@ -238,11 +238,7 @@ pub fn is_merged(run: &CampaignDirectory) -> bool {
 fn has_findings(run: &CampaignDirectory) -> Result<bool> {
     let is_finding = |event: &Event| matches!(event, Event::Found(_) | Event::Unconfirmed { .. });
     // An unconfirmed finding of a unit is only in its record.
-    let has_failure = |night: Night| {
-        night
-            .clean_records()
-            .any(|(_, it)| it.failures().next().is_some())
-    };
+    let has_failure = |night: Night| night.clean_records().any(|(_, it)| !it.findings.is_empty());
     Ok(Event::all(run)?.iter().any(is_finding) || has_failure(Night::of_folder(run)?))
 }
 

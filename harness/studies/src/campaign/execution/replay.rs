@@ -9,6 +9,7 @@ use super::pool::Pool;
 use super::tracker::{Interruption, Tracker};
 use crate::bugs::{Occurrence, Replay};
 use crate::campaign::storage::event::{Event, Replayed};
+use crate::campaign::tracking::RISK;
 use crate::campaign::tracking::{Bug, Clues, Ledger, Reproducer, State, TargetId};
 use crate::config::draw_seed;
 use crate::failure::Result;
@@ -237,6 +238,9 @@ fn missing(bug: &Bug, was_open: bool, reproducer: &Reproducer, target: TargetId)
         () if tonight.bad_targets.contains(&target) => COMPARISONS_MAX,
         () if was_open => return bug.replays_missing(reproducer, target) as usize,
         () if bug.is_failed_start => 1,
+        () if tonight.contested_targets.contains(&target) => {
+            COMPARISONS_MAX.min(reproducer.rate.clean_runs_needed(RISK) as usize)
+        }
         () => CHECKS_MAX.min(reproducer.rate.clean_runs_needed(REGRESSION_RISK) as usize),
     };
     wanted.saturating_sub(tonight.count(target, Replay::Clean))

@@ -56,6 +56,7 @@ impl<'a> Tracker<'a> {
         // A nightly run that is resumed keeps the format of its IDs.
         if Builds::recorded(directory)?.is_none() {
             Event::IdentityBySymptom.store(directory)?;
+            Event::KnownIssuesByReproducer.store(directory)?;
         }
         let builds = Builds::record(directory, plan, options.build.as_deref(), registry)?;
         let known = Setup::read(directory)?.ledger;

@@ -126,16 +126,16 @@ proptest! {
     fn a_retry_or_a_merge_never_removes_a_finding(runs in runs(), retries: [bool; 6]) {
         let plan = synthetic::plan("2026-01-01", 2);
         let records: Vec<Record> = runs.iter().map(|run| synthetic::record_of(&plan, run)).collect();
-        let (mut unit, mut seen) = (records[0].clone(), records[0].signatures.clone());
+        let (mut unit, mut seen) = (records[0].clone(), records[0].findings.clone());
         for (mut next, is_retry) in records.into_iter().skip(1).zip(retries) {
-            seen.extend(next.signatures.clone());
+            seen.extend(next.findings.clone());
             if is_retry && unit.is_retriable() {
                 next.replace(&unit);
                 unit = next;
             } else {
                 unit.join(next);
             }
-            prop_assert!(seen.iter().all(|signature| unit.signatures.contains(signature)));
+            prop_assert!(seen.iter().all(|signature| unit.findings.contains(signature)));
             prop_assert!(seen.is_empty() || unit.verdict != RunVerdict::Pass);
         }
     }

@@ -7,7 +7,6 @@ use splitbrain_reports::results::RunVerdict;
 
 use crate::campaign::execution::builds::Target;
 use crate::campaign::planning::plan::Unit;
-use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::{Night, Subject, Tally};
 use crate::campaign::tracking::signature_history::{Sighting, State, sightings};
 use crate::failure::{Failure, Result};
@@ -63,7 +62,7 @@ struct UnitSummary<'a> {
     target: String,
     /// `not-run` if there is no result.
     verdict: &'static str,
-    result: Option<&'a Record>,
+    result: Option<serde_json::Value>,
 }
 
 impl Findings {
@@ -106,9 +105,9 @@ impl Findings {
         let night = runs[at].clone();
         let clean: Vec<&str> = night
             .clean_records()
-            .flat_map(|(_, record)| record.failures())
-            .filter(|signature| !signature.is_unconfirmed())
-            .map(|signature| signature.id.as_str())
+            .flat_map(|(_, record)| &record.findings)
+            .filter(|it| it.confirmed)
+            .map(|it| it.id.as_str())
             .collect();
         let current = sightings
             .iter()
@@ -137,7 +136,7 @@ impl Findings {
             unit,
             target: Target::of(unit).name(unit.product()),
             verdict: result.map_or("not-run", |record| verdict_name(record.verdict)),
-            result,
+            result: result.map(|it| it.view(unit)),
         });
         Summary {
             campaign: &header.campaign,
@@ -260,7 +259,7 @@ mod tests {
         assert_eq!(exit(&[failed.clone()], None, FailOn::New), Exit::Host);
         assert_eq!(exit(&[failed.clone()], None, FailOn::Violation), Exit::Host);
         failed.records[0] = record(RunVerdict::Violation);
-        failed.records[0].as_mut().unwrap().signatures.clear();
+        failed.records[0].as_mut().unwrap().findings.clear();
         assert_eq!(exit(&[failed], None, FailOn::New), Exit::Violation);
     }
 

@@ -34,6 +34,8 @@ pub(crate) enum Event {
     IdentityBySymptom,
     /// The known issues of the bugs that spread or regress in the nightly run need no renewal afterward.
     KnownIssuesRenewed,
+    /// Marks the format of the nightly run: a known issue covers only what the reproducer of its bug shows.
+    KnownIssuesByReproducer,
     /// `campaign close` was invoked after the nightly run, and after `number` other such events.
     Closed {
         number: usize,
@@ -234,15 +236,13 @@ impl Event {
     /// The events of a nightly run, with those that [`migrate::night`] derives if some are missing.
     pub(crate) fn complete<'a>(night: &Night, stored: &'a [Self]) -> Cow<'a, [Self]> {
         let recorded = BTreeSet::from_iter(Self::found(stored).filter_map(|it| it.unit.as_ref()));
-        let mut failed = night
-            .clean_records()
-            .filter(|(_, it)| it.failures().next().is_some());
+        let mut failed = night.clean_records().filter(|(_, it)| !it.findings.is_empty());
         if stored.contains(&Self::IdentityBySymptom) && failed.all(|(unit, _)| recorded.contains(&unit.id)) {
             return Cow::Borrowed(stored);
         }
         let units = Vec::from_iter(night.clean_records().map(|(unit, record)| migrate::FinishedUnit {
             unit: json!(unit),
-            record: json!(record),
+            record: record.view(unit),
             system: unit.product().to_owned(),
             reproducer: json!(Reproducer::of_unit(unit)),
         }));

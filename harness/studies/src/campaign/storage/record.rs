@@ -13,7 +13,7 @@ use crate::campaign::tracking::signature::{self, Signature};
 /// The format name in the record.
 const FORMAT: &str = "splitbrain-unit";
 /// The version of the format.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// Longer reasons are truncated. The run's directory has the complete text.
 const REASON_MAX: usize = 2_000;
 
@@ -57,14 +57,39 @@ pub struct Record {
     pub faults_proven: u64,
     /// The verdict for each read mode, and for read modes that were checked together.
     pub claims: Vec<Judged>,
-    /// The signature of each finding and each warning.
-    pub signatures: Vec<Signature>,
+    /// Its findings.
+    pub findings: Vec<UnitFinding>,
+    /// The names of its warnings.
+    pub warnings: Vec<String>,
     /// The hashes of the records that this one replaces. Each was a harness or host failure that has been fixed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
-    /// Violations that other machines found for the same unit. Their signatures are included in this record.
+    /// Violations that other machines found for the same unit. Their findings are included in this record.
     #[serde(skip)]
     pub also: Vec<Record>,
+    /// The line from which it was converted, whose hash identifies it.
+    #[serde(skip)]
+    pub original: Option<String>,
+}
+
+/// What the record of a unit keeps of a finding.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnitFinding {
+    /// The ID of its [`Signature`].
+    pub id: String,
+    /// The system or mutant.
+    pub system: String,
+    /// The read mode, or what else failed.
+    pub subject: String,
+    /// What was required of it.
+    pub rule: String,
+    /// How it failed.
+    pub anomaly: String,
+    /// The shape of its counterexample.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<String>,
+    /// Whether the system is known to be responsible.
+    pub confirmed: bool,
 }
 
 fn one() -> usize {
@@ -85,6 +110,9 @@ pub struct Judged {
     pub claim: String,
     /// Whether the claim held.
     pub verdict: ClaimVerdict,
+    /// How many reads were stale, which the claim may allow.
+    #[serde(default)]
+    pub stale_reads: u64,
 }
 
 /// When and where a unit ran.
@@ -111,6 +139,7 @@ impl Record {
             read_mode: claim.read_mode.clone(),
             claim: claim.claim.clone(),
             verdict: claim.verdict,
+            stale_reads: claim.staleness.stale_reads,
         });
         Self {
             verdict: results.verdict,
@@ -124,7 +153,13 @@ impl Record {
             faults: results.faults.len() as u64,
             faults_proven: results.faults.iter().filter(|fault| fault.took_effect()).count() as u64,
             claims: claims.collect(),
-            signatures: signature::of_results(&unit.subject(), results),
+            findings: signature::findings(&unit.subject(), results),
+            warnings: results
+                .assessment
+                .warnings
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
             ..Self::without_results(plan, unit, "", at)
         }
     }
@@ -150,34 +185,55 @@ impl Record {
             faults: 0,
             faults_proven: 0,
             claims: Vec::new(),
-            signatures: Vec::new(),
+            findings: Vec::new(),
+            warnings: Vec::new(),
+            original: None,
             replaces: Vec::new(),
             also: Vec::new(),
         }
     }
 
-    /// The signatures of its findings.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = &Signature> {
-        self.signatures.iter().filter(|signature| !signature.is_warning())
+    /// The signatures of its findings and warnings.
+    pub(crate) fn signatures(&self, unit: &Unit) -> Vec<Signature> {
+        let warnings = self
+            .warnings
+            .iter()
+            .map(|name| Signature::of_warning(&unit.subject(), name));
+        self.findings
+            .iter()
+            .map(Signature::from)
+            .chain(warnings)
+            .collect()
+    }
+
+    /// The record in the JSON output, which has its signatures too.
+    pub(crate) fn view(&self, unit: &Unit) -> serde_json::Value {
+        let mut json = serde_json::json!(self);
+        json["signatures"] = serde_json::json!(self.signatures(unit));
+        json
+    }
+
+    pub(crate) fn has_unconfirmed(&self) -> bool {
+        self.findings.iter().any(|it| !it.confirmed)
     }
 
     /// The system error, if a confirmed finding caused the error verdict.
     pub(crate) fn system_error(&self) -> Option<SystemError> {
-        let mut confirmed = self.failures().filter(|it| !it.is_unconfirmed());
-        let error = confirmed.find_map(Signature::system_error);
+        let confirmed = self.findings.iter().filter(|it| it.confirmed);
+        let error = confirmed.map(Signature::from).find_map(|it| it.system_error());
         error.filter(|_| self.verdict == RunVerdict::HarnessError)
     }
 
-    /// Adds the result of another machine for the same unit. The worse verdict counts, and every signature remains.
+    /// Adds the result of another machine for the same unit. The worse verdict counts, and every finding remains.
     pub(crate) fn join(&mut self, mut other: Self) {
         if other.verdict > self.verdict {
             std::mem::swap(self, &mut other);
             self.also.append(&mut other.also);
         }
-        if other.verdict != RunVerdict::Violation && other.signatures.is_empty() {
+        if other.verdict != RunVerdict::Violation && other.findings.is_empty() && other.warnings.is_empty() {
             return;
         }
-        self.add_signatures(&other);
+        self.add_observations(&other);
         for claim in other
             .claims
             .iter()
@@ -194,10 +250,15 @@ impl Record {
         self.also.push(other);
     }
 
-    fn add_signatures(&mut self, other: &Self) {
-        for signature in &other.signatures {
-            if !self.signatures.contains(signature) {
-                self.signatures.push(signature.clone());
+    fn add_observations(&mut self, other: &Self) {
+        for finding in &other.findings {
+            if self.findings.iter().all(|it| it.id != finding.id) {
+                self.findings.push(finding.clone());
+            }
+        }
+        for warning in &other.warnings {
+            if !self.warnings.contains(warning) {
+                self.warnings.push(warning.clone());
             }
         }
     }
@@ -209,12 +270,12 @@ impl Record {
 
     /// Whether the harness or the host failed, and nothing was found. Only such a unit may be run again.
     pub(crate) fn is_retriable(&self) -> bool {
-        self.verdict == RunVerdict::HarnessError && self.failures().next().is_none()
+        self.verdict == RunVerdict::HarnessError && self.findings.is_empty()
     }
 
     /// Marks this record as the replacement for another record of the same unit.
     pub(crate) fn replace(&mut self, other: &Self) {
-        self.add_signatures(other);
+        self.add_observations(other);
         self.replaces.clone_from(&other.replaces);
         self.replaces.push(other.hash());
     }
@@ -233,7 +294,8 @@ impl Record {
 
     /// The record on one line, without its hash.
     pub(crate) fn line(&self) -> String {
-        serde_json::to_string(self).expect("a record is plain data")
+        let current = || serde_json::to_string(self).expect("a record is plain data");
+        self.original.clone().unwrap_or_else(current)
     }
 
     /// Parses a record file and verifies its hash.
@@ -264,7 +326,17 @@ impl Record {
                 "the result has version {version}, but this program supports only up to {VERSION}; upgrade Splitbrain"
             ));
         }
-        serde_json::from_str(line).map_err(|error| format!("this is not a unit result: {error}"))
+        let parse = || -> serde_json::Result<Self> {
+            if version == VERSION {
+                return serde_json::from_str(line);
+            }
+            let record = serde_json::from_value(migrate::record(serde_json::from_str(line)?))?;
+            Ok(Self {
+                original: Some(line.to_owned()),
+                ..record
+            })
+        };
+        parse().map_err(|error| format!("this is not a unit result: {error}"))
     }
 
     /// Rejects a record of another plan or unit.

@@ -7,7 +7,6 @@ use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::record::Record;
-use crate::campaign::tracking::signature::Signature;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output::plural;
@@ -156,7 +155,7 @@ impl Night {
 
     /// The number of units without a mutant that have an unconfirmed finding. No threshold or gate permits one.
     pub(crate) fn unconfirmed(&self) -> u64 {
-        let has_one = |(_, record): &(&Unit, &Record)| record.failures().any(Signature::is_unconfirmed);
+        let has_one = |(_, record): &(&Unit, &Record)| record.has_unconfirmed();
         self.clean_records().filter(has_one).count() as u64
     }
 
@@ -210,7 +209,7 @@ impl Night {
     pub fn untested(&self) -> Vec<Subject> {
         let has_crashed = |name: &str| {
             let mut records = self.clean_records().filter(|(unit, _)| unit.system == name);
-            records.any(|(_, record)| record.failures().any(|it| !it.is_unconfirmed()))
+            records.any(|(_, record)| record.findings.iter().any(|it| it.confirmed))
         };
         let is_untested = |it: &Subject| it.tally.pass + it.tally.violation == 0 && !has_crashed(&it.name);
         self.subjects().into_iter().filter(is_untested).collect()

@@ -51,6 +51,12 @@ impl Observation<'_> {
         }
     }
 
+    /// Whether it is a replay that shows which rule a bug violates.
+    fn names_rule_of(&self, bug: &Bug) -> bool {
+        self.found.replayed.as_ref() == Some(&bug.id)
+            && bug.identity.symptom.lacks_rule_of(&self.occurrence.symptom)
+    }
+
     /// The faults that it needs, if a smaller test has established them.
     fn needs(&self) -> Option<&Faults> {
         self.investigation?.shrunk.as_ref().map(|(faults, _)| faults)
@@ -78,7 +84,10 @@ impl Ledger {
         // The best evidence defines a bug, and the rest is matched against it.
         all.sort_by_key(|it| {
             (
-                !self.bugs.iter().any(|bug| bug.identity.is_at(it.occurrence)),
+                !self
+                    .bugs
+                    .iter()
+                    .any(|bug| bug.identity.is_at(it.occurrence) || it.names_rule_of(bug)),
                 it.needs().is_none(),
                 it.investigation.is_none(),
                 it.found.unit.is_none(),
@@ -91,6 +100,15 @@ impl Ledger {
             let at = self
                 .find(seen.clues())
                 .unwrap_or_else(|| self.create(context, seen));
+            for other in self
+                .bugs
+                .iter_mut()
+                .filter(|it| it.state == State::Fixed && it.system == seen.found.system)
+            {
+                if other.has_symptom(seen.occurrence, &seen.build) {
+                    other.tonight.contested_targets.insert(seen.target);
+                }
+            }
             self.add_observation(context, seen, at);
         }
     }
@@ -106,6 +124,7 @@ impl Ledger {
         };
         let test = seen.unit.map(|it| self.test_of(it));
         let fits = |bug: &Bug| match bug.has_symptom(found, build) {
+            true if bug.identity.symptom.lacks_rule_of(&found.symptom) => seen.replayed == Some(&bug.id),
             true => !bug.is_ruled_out(found, seen.target, build),
             false => {
                 bug.is_open()
@@ -172,6 +191,9 @@ impl Ledger {
         }
         let is_other_target = !bug.targets.is_empty() && !bug.targets.contains(&target);
         let was_known = previous.is_some_and(|it| bug.is_in(target, it));
+        if bug.state == State::Open {
+            add_doubts(bug, seen, night);
+        }
         bug.confirm(target, build, night);
         if !bug.has_symptom(seen.occurrence, build) {
             bug.spread_to(format!("another anomaly, {}", seen.occurrence.symptom), night);
@@ -197,6 +219,26 @@ impl Ledger {
         }
         bug.add(seen.occurrence, seen.needs(), build);
         night.clone_into(&mut bug.last_seen);
+    }
+}
+
+/// Records why an observation with the symptom of an open bug may be another defect.
+fn add_doubts(bug: &mut Bug, seen: &Observation<'_>, night: &str) {
+    let found = seen.occurrence;
+    if seen.found.replayed.as_ref() == Some(&bug.id) || found.is_failed_start {
+        return;
+    }
+    if bug.passes_reproducer(seen.target) && seen.build != bug.first_bad_build {
+        bug.tonight.doubts.insert("its reproducer passed".to_owned());
+        if !found.symptom.is_specific() {
+            night.clone_into(&mut bug.changed);
+        }
+    }
+    if bug.lacks_faults(found) {
+        let faults = Vec::from_iter(bug.faults.iter().map(String::as_str)).join(", ");
+        bug.tonight.doubts.insert(format!(
+            "it occurred without the faults that it needed ({faults})"
+        ));
     }
 }
 

@@ -62,6 +62,9 @@ pub(crate) struct Bug {
     pub(crate) faults: Faults,
     /// Whether a smaller test has confirmed them. Otherwise they are suspects.
     pub(crate) is_shrunk: bool,
+    /// The sets of faults that are known to suffice for it.
+    #[serde(default)]
+    sufficient: BTreeSet<Faults>,
     /// Every fault that has preceded it in some run.
     #[serde(default)]
     pub(super) preceding: Faults,
@@ -116,6 +119,10 @@ pub(crate) struct Activity {
     pub(crate) units: BTreeSet<String>,
     /// The tests, targets and anomalies to which it has spread.
     pub(crate) spread: BTreeSet<String>,
+    /// Why a run with its symptom may have shown another defect. Its known issue does not cover that run.
+    pub(crate) doubts: BTreeSet<String>,
+    /// The targets on which its symptom has recurred as another bug. More replays can still show that it has regressed.
+    pub(crate) contested_targets: BTreeSet<TargetId>,
     /// The targets on which it is replayed. It is fixed when it is fixed on all of them.
     pub(crate) targets: Vec<TargetId>,
     /// Those of them whose cluster does not start, so that a replay would test nothing.
@@ -164,6 +171,7 @@ impl Bug {
             notes: found.known_bugs.clone(),
             faults: found.suspects.clone(),
             is_shrunk: false,
+            sufficient: BTreeSet::new(),
             preceding: Faults::new(),
             is_failed_start: found.is_failed_start,
             first_seen: night.to_owned(),
@@ -253,6 +261,14 @@ impl Bug {
         self.needs_reproducer() || self.investigations < INVESTIGATIONS_MAX && !self.is_shrunk
     }
 
+    /// Whether an occurrence lacks the faults that this bug needs, as far as those are known.
+    pub(super) fn lacks_faults(&self, found: &Occurrence) -> bool {
+        match self.sufficient.is_empty() {
+            true => !self.faults.is_empty() && self.preceding.is_disjoint(&found.preceding) && self.runs > 0,
+            false => !self.sufficient.iter().any(|it| it.is_subset(&found.preceding)),
+        }
+    }
+
     /// Adds an occurrence, and the faults that it `needs` if a smaller test has shown them.
     pub(super) fn add(&mut self, found: &Occurrence, needs: Option<&Faults>, build: &Build) {
         let is_duplicate = self.duplicates.iter().any(|it| it.is(found, build));
@@ -262,6 +278,9 @@ impl Bug {
         self.is_failed_start &= found.is_failed_start;
         self.preceding.extend(found.preceding.iter().cloned());
         let needs = needs.or(Some(&found.preceding).filter(|it| it.is_empty()));
+        let is_another_way = !self.sufficient.is_empty() && self.lacks_faults(found);
+        self.sufficient
+            .extend(needs.or(is_another_way.then_some(&found.suspects)).cloned());
         match needs {
             // Another anomaly may have a second cause, with other faults.
             _ if !is_duplicate && !self.identity.symptom.matches(&found.symptom) => {}
@@ -354,6 +373,7 @@ impl Bug {
         self.duplicates
             .extend(other.duplicates.into_iter().chain([other.identity]));
         self.preceding.extend(other.preceding);
+        self.sufficient.extend(other.sufficient);
         self.targets.extend(other.targets);
         self.tests.extend(other.tests);
         self.runs += other.runs;

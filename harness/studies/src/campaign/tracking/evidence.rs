@@ -11,7 +11,7 @@ use super::targets::TargetId;
 use crate::bugs::{Checks, FailureRate, Occurrence, Replay};
 
 /// A bug is absent when its clean runs would occur with at most this probability if it were present.
-const RISK: f64 = 0.01;
+pub(crate) const RISK: f64 = 0.01;
 /// The same for the good build of a bisection.
 pub(super) const GOOD_BUILD_RISK: f64 = 0.05;
 /// A type of fault counts as passed after this many clean runs of a hunt, whose schedules vary, or one of a planned test.
@@ -162,8 +162,19 @@ impl Bug {
                     && found.preceding.iter().any(|it| has_passed(it))
             }
         };
+        // A regression is the return of the defect that the reproducer shows.
+        if self.state == super::State::Fixed && (self.passes_reproducer(target) || self.lacks_faults(found)) {
+            return true;
+        }
         // A second entry needs stronger evidence than a fix, so the run that found the bug does not count.
         self.chance_of_replays(is_on_build, |it| it.rate) <= RISK || is_elsewhere && !self.faults.is_empty()
+    }
+
+    /// Whether its replays in this nightly run were clean on a target whose build is not known to have it.
+    pub(super) fn passes_reproducer(&self, target: TargetId) -> bool {
+        self.tonight.count(target, Replay::Clean) > 0
+            && self.tonight.count(target, Replay::Failed) == 0
+            && !self.tonight.known_bad_targets.contains(&target)
     }
 
     /// The probability that the selected replays are all clean although the bug is present.

@@ -9,7 +9,6 @@ use splitbrain_reports::results::RunVerdict;
 
 use super::bug::{Bug, State};
 use super::history::History;
-use super::signature::Signature;
 use super::targets::{TargetId, Targets};
 use crate::bugs::{Identity, Replay};
 use crate::campaign::execution::builds::{Builds, Target};
@@ -195,7 +194,7 @@ impl Ledger {
             }));
         if context.events.contains(&Event::Abandoned) {
             let records = context.night.clean_records().map(|(_, record)| record);
-            let records = records.filter(|it| it.failures().any(Signature::is_unconfirmed));
+            let records = records.filter(|it| it.has_unconfirmed());
             self.unseen.extend(
                 records.map(|it| sentence(&it.reason, Path::new(it.run.as_deref().unwrap_or("runs")))),
             );
@@ -268,6 +267,10 @@ impl Ledger {
             }
             let has_worsened = bug.state == State::Regressed || !bug.tonight.spread.is_empty();
             if has_worsened && !context.events.contains(&Event::KnownIssuesRenewed) {
+                bug.worsened = Some(context.name.to_owned());
+            }
+            // A released report could not have asked for a renewal.
+            if !bug.tonight.doubts.is_empty() && context.events.contains(&Event::KnownIssuesByReproducer) {
                 bug.worsened = Some(context.name.to_owned());
             }
         }

@@ -19,6 +19,7 @@ mod tests;
 pub(super) use attribution::Clues;
 pub(super) use bug::{Bug, State, StoredRun};
 pub use closing::close;
+pub(super) use evidence::RISK;
 pub(super) use ledger::Ledger;
 pub(super) use reproducer::{Reproducer, stored_options};
 pub(super) use targets::{TargetId, TargetNames};

@@ -1,19 +1,7 @@
-//! Signatures, which identify a failure across campaign runs.
+//! Signatures: a view of findings that the JSON output and the table of mutants use. Bugs are identified by their `Symptom`.
 //!
-//! One bug has many symptoms, and the first one in a run is a matter of chance: whether a read or a cas misses a lost
-//! write, in which read mode, which processes are involved, and which other operations the proof needs. Two runs
-//! therefore have the same failure
-//!
-//! - if updates got incorrect responses in both: an acknowledged update is lost or reordered, or a rejected update
-//!   took effect. All read modes are checked against the same updates, so this is not the failure of a read mode, and
-//!   read anomalies in the same run are its consequences;
-//! - otherwise, if the same read mode violates the same model with the same type of anomaly.
-//!
-//! The shape of the minimal counterexample is reported but is not part of the identity. It is the same in most runs but
-//! varies with concurrent updates, so it would make one bug appear new every few campaign runs.
-//!
-//! A mutant counts as a separate system, so that a bug in a clean system is never mistaken for a known failure of a
-//! mutant.
+//! A signature has the system or mutant, the read mode, the violated model and the anomaly. If updates got incorrect responses, one
+//! signature stands for all violations of the run, because every read mode is checked against the same updates.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -26,6 +14,9 @@ use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
 
 use crate::blame::is_of_updates;
 use crate::campaign::planning::plan::sha256;
+use crate::campaign::storage::record::UnitFinding;
+use crate::workload::ops::OWN_RULE;
+use splitbrain_reports::results::Claim;
 
 /// Hex digits in a signature ID.
 const ID_DIGITS: usize = 12;
@@ -37,10 +28,10 @@ const UPDATES: &str = "updates";
 const WRONG_ANSWER: &str = "wrong-answer";
 /// The prefix of the anomaly of an unconfirmed finding. Its confirmation must not count as known.
 const UNCONFIRMED: &str = "unconfirmed ";
-/// The read mode and the model in the signature of a warning. The record of a unit has no other place for one.
+/// The read mode and the model in the signature of a warning.
 const WARNING: &str = "warning";
 
-/// The identity of a failure.
+/// A finding or a warning, with an ID that is the same in every nightly run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Signature {
     /// The hash of all other fields except the shape. Two signatures are equal if their IDs are.
@@ -59,7 +50,7 @@ pub struct Signature {
 }
 
 impl Signature {
-    fn new(subject: &str, read_mode: &str, model: &str, anomaly: &str, shape: Option<&String>) -> Self {
+    fn new(subject: &str, read_mode: &str, model: &str, anomaly: &str) -> Self {
         let mut signature = Self {
             id: String::new(),
             subject: subject.to_owned(),
@@ -71,8 +62,12 @@ impl Signature {
         let text = serde_json::to_string(&signature).expect("a signature is plain data");
         signature.id = sha256(text.as_bytes());
         signature.id.truncate(ID_DIGITS);
-        signature.shape = shape.cloned();
+
         signature
+    }
+
+    pub(crate) fn of_warning(subject: &str, name: &str) -> Self {
+        Self::new(subject, WARNING, WARNING, name)
     }
 
     /// Whether updates are at fault rather than a read mode.
@@ -114,6 +109,20 @@ impl Signature {
     }
 }
 
+impl From<&UnitFinding> for Signature {
+    fn from(finding: &UnitFinding) -> Self {
+        let prefix = if finding.confirmed { "" } else { UNCONFIRMED };
+        Self {
+            id: finding.id.clone(),
+            subject: finding.system.clone(),
+            read_mode: finding.subject.clone(),
+            model: finding.rule.clone(),
+            anomaly: format!("{prefix}{}", finding.anomaly),
+            shape: finding.shape.clone(),
+        }
+    }
+}
+
 impl PartialEq for Signature {
     fn eq(&self, other: &Self) -> bool {
         self.id == other.id
@@ -150,35 +159,57 @@ impl fmt::Display for Signature {
     }
 }
 
-/// The signatures of all findings and warnings of a run. If updates are at fault, one signature covers all violations.
+/// The signatures of all findings and warnings of a run.
 pub(crate) fn of_results(subject: &str, results: &RunResults) -> Vec<Signature> {
+    let warnings = results
+        .assessment
+        .warnings
+        .iter()
+        .map(|it| Signature::of_warning(subject, &it.name));
+    findings(subject, results)
+        .iter()
+        .map(Signature::from)
+        .chain(warnings)
+        .collect()
+}
+
+/// The findings of a run of `system`, one for each signature.
+pub(crate) fn findings(system: &str, results: &RunResults) -> Vec<UnitFinding> {
+    let recorded = |subject: &str, rule: &str, anomaly: &str, claim: Option<&Claim>, confirmed| {
+        let prefix = if confirmed { "" } else { UNCONFIRMED };
+        UnitFinding {
+            id: Signature::new(system, subject, rule, &format!("{prefix}{anomaly}")).id,
+            system: system.to_owned(),
+            subject: subject.to_owned(),
+            rule: rule.to_owned(),
+            anomaly: anomaly.to_owned(),
+            shape: claim.and_then(|it| it.shape.clone()),
+            confirmed,
+        }
+    };
     let violated = || {
         results
             .claims
             .iter()
             .filter(|claim| claim.verdict == ClaimVerdict::Invalid)
     };
-    let of_updates = violated()
-        .find(|claim| is_of_updates(claim, results))
-        .map(|claim| {
-            let model = Consistency::Linearizable.name();
-            Signature::new(subject, UPDATES, model, WRONG_ANSWER, claim.shape.as_ref())
-        });
-    let mut all = Vec::from_iter(of_updates.clone());
+    let of_updates = violated().find(|claim| is_of_updates(claim, results));
+    let model = Consistency::Linearizable.name();
+    let mut all =
+        Vec::from_iter(of_updates.map(|claim| recorded(UPDATES, model, WRONG_ANSWER, Some(claim), true)));
     for finding in &results.assessment.findings {
         let claim =
             violated().find(|claim| finding.confirmed && finding.run.is_none() && finding.is_about(claim));
         if of_updates.is_some() && claim.is_some() && finding.kind == FindingKind::Violation {
             continue;
         }
-        let prefix = if finding.confirmed { "" } else { UNCONFIRMED };
-        let anomaly = format!("{prefix}{}", kind(finding.anomaly.as_deref()));
-        let shape = claim.and_then(|claim| claim.shape.as_ref());
-        let signature = Signature::new(subject, &finding.subject, &finding.rule, &anomaly, shape);
-        all.extend(Some(signature).filter(|it| !all.contains(it)));
+        let rule_name = finding.message.as_deref().filter(|_| finding.rule == OWN_RULE);
+        let anomaly = rule_name.unwrap_or(kind(finding.anomaly.as_deref()));
+        let new = recorded(&finding.subject, &finding.rule, anomaly, claim, finding.confirmed);
+        if all.iter().all(|it| it.id != new.id) {
+            all.push(new);
+        }
     }
-    let warnings = results.assessment.warnings.iter();
-    all.extend(warnings.map(|it| Signature::new(subject, WARNING, WARNING, &it.name, None)));
     all
 }
 
@@ -195,7 +226,7 @@ fn kind(anomaly: Option<&str>) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::{Claim, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
+    use splitbrain_reports::results::{Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
 
     use super::*;
 
@@ -219,6 +250,7 @@ mod tests {
             claim: "linearizable".into(),
             claim_overridden: false,
             lacks_operations: false,
+            rules: Vec::new(),
             promise: String::new(),
             verdict: ClaimVerdict::Invalid,
             reason: String::new(),

@@ -86,8 +86,8 @@ struct Seen {
 pub fn sightings(history: &[Night]) -> Vec<Sighting> {
     let mut all: BTreeMap<Signature, Seen> = BTreeMap::new();
     for (_, record) in history.iter().flat_map(Night::units) {
-        for signature in record.iter().flat_map(|record| record.failures()) {
-            all.entry(signature.clone()).or_default();
+        for finding in record.iter().flat_map(|record| &record.findings) {
+            all.entry(finding.into()).or_default();
         }
     }
     for (at, night) in history.iter().enumerate() {
@@ -102,7 +102,7 @@ pub fn sightings(history: &[Night]) -> Vec<Sighting> {
                     continue;
                 };
                 seen.counts[at].1 += 1;
-                if let Some(found) = record.signatures.iter().find(|found| *found == signature) {
+                if let Some(found) = record.findings.iter().find(|found| found.id == signature.id) {
                     seen.counts[at].0 += 1;
                     if let Some(shape) = &found.shape {
                         seen.shapes.entry(shape.clone()).or_insert((at, 0)).1 += 1;
@@ -199,7 +199,7 @@ fn could_detect(unit: &Unit, record: &Record, signature: &Signature) -> bool {
             true => decided.clone().next().is_some(),
             false => signature.read_mode.split(JOINT).all(is_decided),
         };
-    record.signatures.contains(signature) || was_tested()
+    record.findings.iter().any(|it| it.id == signature.id) || was_tested()
 }
 
 impl State {

@@ -25,7 +25,7 @@ fn merged(root: &Path, nights: usize, units: u64) -> PathBuf {
                 _ => (RunVerdict::Pass, ""),
             };
             let mut record = synthetic::record(&plan, unit, verdict, shape);
-            for signature in &mut record.signatures {
+            for signature in &mut record.findings {
                 shape.clone_into(&mut signature.anomaly);
             }
             // Ten thousand syncs would dominate the test's time.

@@ -115,7 +115,7 @@ fn unit(
             .map(|record| record.check_ms),
         wall_ms: record.and_then(|record| record.wall_ms),
         failures: record.map_or_else(Vec::new, |record| {
-            record.failures().map(|signature| signature.id.clone()).collect()
+            record.findings.iter().map(|it| it.id.clone()).collect()
         }),
         command,
         kept,
@@ -158,7 +158,7 @@ pub(super) fn examples(runs: &[Night], places: &Places) -> BTreeMap<String, (Str
         // Records from other machines come first, because they contain only their own signatures.
         let records = night.records.iter().flatten();
         for record in records.flat_map(|record| record.also.iter().chain([record])) {
-            for signature in &record.signatures {
+            for signature in &record.findings {
                 let known = found.get(&signature.id);
                 if known.is_some_and(|(_, kept)| *kept != Kept::Nothing) {
                     continue;

@@ -115,11 +115,7 @@ type Rows = Vec<String>;
 fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
     let (findings, night) = (&report.findings, &report.findings.night);
     let violations = night.violations().map(|(unit, record)| {
-        let signatures: Vec<&str> = record
-            .signatures
-            .iter()
-            .map(|signature| signature.id.as_str())
-            .collect();
+        let signatures = Vec::from_iter(record.signatures(unit).into_iter().map(|it| it.id));
         format!(
             "| {} | {} | {} | {} |",
             cell(&title(unit)),
@@ -143,7 +139,7 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
     };
     let warned = night.clean_records();
     let warned =
-        warned.filter(|(_, record)| record.verdict == RunVerdict::Pass && !record.signatures.is_empty());
+        warned.filter(|(_, record)| record.verdict == RunVerdict::Pass && !record.warnings.is_empty());
     let signatures = other_signatures(report).into_iter().map(|sighting| {
         let signature = &sighting.signature;
         format!(

@@ -88,11 +88,7 @@ impl Report {
 
     /// Whether a run has something to report that the list of bugs does not: all but confirmed findings.
     fn needs_listing(&self, unit: &Unit, record: &Record) -> bool {
-        !self.is_explained(&unit.id)
-            || record
-                .signatures
-                .iter()
-                .any(|it| it.is_warning() || it.is_unconfirmed())
+        !self.is_explained(&unit.id) || !record.warnings.is_empty() || record.has_unconfirmed()
     }
 }
 
@@ -129,12 +125,12 @@ fn without_verdict(report: &Report, width: usize) -> String {
         let glyph = match record.verdict {
             RunVerdict::HarnessError => "⊘",
             RunVerdict::Unknown if unit.mutant.is_none() => "?",
-            RunVerdict::Pass if unit.mutant.is_none() && !record.signatures.is_empty() => "!",
+            RunVerdict::Pass if unit.mutant.is_none() && !record.warnings.is_empty() => "!",
             // The table does not show how much a hunt has tested.
             RunVerdict::Pass if unit.mutant.is_none() && unit.is_search => "✓",
             _ => continue,
         };
-        if listed >= WITHOUT_VERDICT_MAX && record.failures().next().is_none() {
+        if listed >= WITHOUT_VERDICT_MAX && record.findings.is_empty() {
             left += 1;
             continue;
         }

@@ -319,6 +319,13 @@ fn status(bug: &Bug) -> String {
             let places = Vec::from_iter(tonight.spread.iter().map(String::as_str));
             format!("It has spread to: {}.", places.join("; "))
         }
+        _ if !tonight.doubts.is_empty() => {
+            let doubts = Vec::from_iter(tonight.doubts.iter().map(String::as_str));
+            format!(
+                "Its symptom recurred, but that may be another defect: {}.",
+                doubts.join(", and ")
+            )
+        }
         _ if tonight.runs > 0 => format!(
             "Seen in {} of this nightly run; {rate}.",
             plural(tonight.runs, "run")

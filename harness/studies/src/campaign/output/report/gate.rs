@@ -5,7 +5,6 @@ use splitbrain_reports::results::{RunVerdict, SystemError};
 use super::{Entry, Report};
 use crate::campaign::output::summary::FailOn;
 use crate::campaign::planning::plan::Unit;
-use crate::campaign::tracking::signature::Signature;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output::{plural, shortened};
@@ -153,9 +152,7 @@ impl Report {
                 .iter()
                 .map(|_| "the latest nightly run did not finish".to_owned()),
         );
-        let unconfirmed = night
-            .clean_records()
-            .filter(|(_, it)| it.failures().any(Signature::is_unconfirmed));
+        let unconfirmed = night.clean_records().filter(|(_, it)| it.has_unconfirmed());
         let unconfirmed = unconfirmed.map(|(_, it)| &it.reason).chain(&self.unconfirmed);
         doubts.extend(unconfirmed.map(|it| format!("a finding is not confirmed: {it}")));
         let unknown = night

@@ -233,7 +233,7 @@ impl Report {
                     entry.has_expired = true;
                     let date = date_of(worsened);
                     format!(
-                        "the known issue {id} predates a regression or a spread of its bug on {date}; fix the bug, or add \
+                        "the known issue {id} does not cover the runs of {date}, which may show another defect; fix it, or add \
                          `renewed = {date}` to its entry"
                     )
                 }

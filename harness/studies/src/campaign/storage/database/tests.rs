@@ -128,7 +128,7 @@ fn both_violations_of_a_unit_are_kept() {
         ["known", "new"].map(|name| synthetic::record(&plan, &plan.units[0], RunVerdict::Violation, name));
     for order in [[0, 1], [1, 0]] {
         let mut ids: Vec<String> = first_unit_of(&found, &order)
-            .signatures
+            .findings
             .into_iter()
             .map(|signature| signature.id)
             .collect();

@@ -254,3 +254,92 @@ fn the_report_links_to_the_published_bug_that_a_finding_fits() {
         "{details}"
     );
 }
+
+fn with_known_issue(story: &Story, issue: &str) -> Exit {
+    story.report(issue).exit(FailOn::Violation).unwrap()
+}
+
+#[test]
+fn a_known_issue_does_not_cover_its_symptom_while_its_reproducer_passes() {
+    let recurrence = |outcome| {
+        let mut story = with_loss(1, 4);
+        let issue = story.acknowledgement("");
+        story
+            .on("later")
+            .fail(0, &Symptom::Updates, "kill")
+            .replay(outcome);
+        with_known_issue(&story, &issue)
+    };
+    assert_eq!(
+        [Replay::Failed, Replay::Clean].map(recurrence),
+        [Exit::Pass, Exit::Violation]
+    );
+}
+
+#[test]
+fn a_known_issue_does_not_cover_its_symptom_without_the_faults_that_it_needs() {
+    let mut story = Story::default();
+    story
+        .on("bad")
+        .fail(2, &Symptom::Updates, "kill")
+        .shrink("kill partition", 4, 4);
+    let issue = story.acknowledgement("");
+    story.on("bad").fail(2, &Symptom::Updates, "kill");
+    assert_eq!(with_known_issue(&story, &issue), Exit::Pass);
+    story.on("bad").fail(0, &Symptom::Updates, "kill");
+    assert_eq!(with_known_issue(&story, &issue), Exit::Violation);
+    assert!(
+        story
+            .report(&issue)
+            .text(200)
+            .contains("without the faults that it needed")
+    );
+    story.on("bad").fail(0, &Symptom::Updates, "kill");
+    assert_eq!(with_known_issue(&story, &issue), Exit::Violation);
+    assert_eq!(
+        with_known_issue(&story, &format!("{issue}renewed = 2026-01-03")),
+        Exit::Pass
+    );
+}
+
+#[test]
+fn a_fixed_bug_regresses_only_if_its_reproducer_fails_again() {
+    let recurrence = |outcome| {
+        let mut story = with_loss(2, 4);
+        story.on("fixed").replay(Replay::Clean);
+        story
+            .on("later")
+            .fail(0, &Symptom::Updates, "kill")
+            .replay(outcome);
+        story
+    };
+    recurrence(Replay::Failed).expect(&[State::Regressed], Exit::Violation);
+    recurrence(Replay::Clean).expect(&[State::Fixed, State::New], Exit::Violation);
+}
+
+fn rule(name: Option<&str>) -> Symptom {
+    let mut finding = Finding::new(
+        splitbrain_reports::assessment::FindingKind::Violation,
+        "default",
+        "own-rule",
+        "",
+    );
+    finding.message = name.map(str::to_owned);
+    Symptom::of_finding(&finding)
+}
+
+#[test]
+fn each_rule_of_a_workload_is_a_bug_and_one_without_a_name_covers_none() {
+    let mut story = Story::default();
+    story.on("bad").fail(0, &rule(Some("shipped once")), "kill").fail(
+        1,
+        &rule(Some("oversold")),
+        "partition",
+    );
+    story.expect(&[State::New, State::New], Exit::Violation);
+
+    let mut story = Story::default();
+    let issue = story.on("bad").fail(0, &rule(None), "kill").acknowledgement("");
+    story.on("bad").fail(0, &rule(Some("oversold")), "kill");
+    assert_eq!(with_known_issue(&story, &issue), Exit::Violation);
+}

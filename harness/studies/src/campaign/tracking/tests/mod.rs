@@ -70,9 +70,14 @@ impl Story {
         let records = plan.units.iter().map(pass).collect();
         let builds =
             build.map(|label| Event::Builds(Builds::identify(&plan, Some(label), &Registry::default())));
-        let events = builds
-            .into_iter()
-            .flat_map(|builds| [builds, Event::Tracking, Event::IdentityBySymptom]);
+        let events = builds.into_iter().flat_map(|builds| {
+            [
+                builds,
+                Event::Tracking,
+                Event::IdentityBySymptom,
+                Event::KnownIssuesByReproducer,
+            ]
+        });
         let clean = plan.units.iter().filter(|_| build.is_some()).map(clean_run);
         let events = events.chain(clean).collect();
         self.nights.push((Night { plan, records }, events));
@@ -97,7 +102,12 @@ impl Story {
             builds.insert(Target::of(unit).key(), json!(["raft", {"label": build}]));
         }
         let builds = serde_json::from_value(json!({"label": null, "targets": builds, "timed": []})).unwrap();
-        events.extend([Event::Builds(builds), Event::Tracking, Event::IdentityBySymptom]);
+        events.extend([
+            Event::Builds(builds),
+            Event::Tracking,
+            Event::IdentityBySymptom,
+            Event::KnownIssuesByReproducer,
+        ]);
         self
     }
 
