@@ -84,23 +84,25 @@ class CampaignView {
   }
 
   /** Says in a cell what its runs came to: the same words as those that the page comes with. */
-  static fill(cell, counts) {
+  static fill(cell, totals) {
     const n = (number) => number.toLocaleString('en');
     const button = cell.querySelector('button');
-    button.disabled = counts === 0;
+    button.disabled = totals === 0;
     const say = (glyph, text, rest) => {
       cell.querySelector('.cell-glyph').textContent = glyph;
       cell.querySelector('.cell-text').textContent = text;
       cell.querySelector('small').textContent = rest;
     };
-    if (counts === 0) {
+    if (totals === 0) {
       cell.className = 'none';
       say('·', 'not planned', '');
       return;
     }
+    const counts = totals.slice(0, -1), stale = totals.at(-1);
     const worst = counts.findLastIndex((count) => count > 0);
     const [style, glyph, name] = RunsTable.STATES[worst];
     const rest = counts.flatMap((count, at) => (at === worst || count === 0 ? [] : [`${n(count)} ${RunsTable.STATES[at][2]}`]));
+    if (stale > 0) rest.push(`${n(stale)} stale`);
     cell.className = style;
     say(glyph, `${name} ${n(counts[worst])}/${n(counts.reduce((sum, count) => sum + count, 0))}`, rest.join(' · '));
   }

@@ -1,11 +1,11 @@
 //! The cost of a read, in units that do not depend on the machine.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::format::quantity;
-use std::collections::BTreeSet;
 
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

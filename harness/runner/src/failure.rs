@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::exit::Exit;
-use serde::{Deserialize, Serialize};
 
 /// An error with its exit code. A verdict is a result, not a failure.
 #[derive(Debug, Error, Serialize, Deserialize)]

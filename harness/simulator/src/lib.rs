@@ -26,13 +26,14 @@ pub use protocols::{SimulatedSystem, named, simulated_systems};
 pub use report::anomaly;
 pub use seeds::{Campaign, FailingSeed, Finding, SeedFailure, Watcher, hunt};
 
-use crate::output::Print;
 use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::config::{catalog, claims, plan, rerun};
 use splitbrain_runner::exit::{self, Exit};
 use splitbrain_runner::failure::{self, Failure, Result};
 use splitbrain_runner::{check, config, history, load, names, output, store};
 use splitbrain_workloads::{self as workload, units};
+
+use crate::output::Print;
 
 /// Runs the seeds that the options specify, and prints the findings.
 ///

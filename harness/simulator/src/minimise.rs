@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use splitbrain_runner::config::registry::Registry;
 
 use super::options::SimulateOptions;
 use super::reduce::{Reduced, reduce};
@@ -17,7 +18,6 @@ use crate::output::Print;
 use crate::output::{self, Table};
 use crate::rerun::quoted;
 use crate::store::RunDirectory;
-use splitbrain_runner::config::registry::Registry;
 
 /// The directory of minimized runs in the store.
 const DIRECTORY: &str = "simulated";

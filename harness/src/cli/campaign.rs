@@ -4,6 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use splitbrain_runner::config::registry::Registry;
 
 use super::campaign_report::{KnownIssuesFile, Reporting};
 use crate::campaign::dashboard::{self, Dashboards};
@@ -26,7 +27,6 @@ use crate::store::compaction::Keep;
 use crate::terminal;
 use crate::units::Span;
 use crate::utc::Utc;
-use splitbrain_runner::config::registry::Registry;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CampaignCommand {
@@ -58,8 +58,9 @@ pub(super) fn campaign(command: &CampaignCommand, registry: &Registry) -> Result
 /// The arguments of `campaign nightly`.
 #[derive(Args, Debug)]
 pub(super) struct NightlyArgs {
-    /// Campaign file, or a system, system file or compose file, for which the campaign plans itself
-    file: PathBuf,
+    /// Campaign file; or a system, system file or compose file to hunt in; or several, which are compared first
+    #[arg(value_name = "FILE|SYSTEM", required = true)]
+    subjects: Vec<PathBuf>,
     /// Directory for the campaign's runs, database and report [default: nights/NAME]
     #[arg(long, short, value_name = "DIR")]
     output: Option<PathBuf>,
@@ -84,12 +85,12 @@ fn nightly(args: &NightlyArgs, registry: &Registry) -> Result<Exit> {
             .clone()
             .unwrap_or_else(|| Path::new("nights").join(name))
     };
-    let file = CampaignFile::open(&args.file, args.execution.budget, registry);
+    let file = CampaignFile::open_all(&args.subjects, args.execution.budget, registry);
     let name = file
         .as_ref()
         .map(|file| file.name.clone())
         .ok()
-        .or_else(|| CampaignFile::name_in(&args.file));
+        .or_else(|| CampaignFile::name_in(&args.subjects[0]).filter(|_| args.subjects.len() == 1));
     let Some(path) = name
         .map(|name| directory(&name))
         .or(args.output.clone())
@@ -194,8 +195,9 @@ fn execute_nightly(
 /// The arguments of `campaign plan`.
 #[derive(Args, Debug)]
 pub(super) struct PlanArgs {
-    /// Campaign file, or a system, system file or compose file, for which the campaign plans itself
-    file: PathBuf,
+    /// Campaign file; or a system, system file or compose file to hunt in; or several, which are compared first
+    #[arg(value_name = "FILE|SYSTEM", required = true)]
+    subjects: Vec<PathBuf>,
     /// Campaign directory to write the plan to; created if missing
     #[arg(long, short, value_name = "DIR")]
     output: PathBuf,
@@ -224,12 +226,12 @@ pub(super) struct PlanArgs {
 }
 
 fn plan(args: &PlanArgs, registry: &Registry) -> Result<Exit> {
-    let file = CampaignFile::open(&args.file, args.budget, registry)?.with_speed(args.speed);
+    let file = CampaignFile::open_all(&args.subjects, args.budget, registry)?.with_speed(args.speed);
     let night = args.night.clone().unwrap_or_else(|| Utc::now().date());
     let first_seed = args
         .first_seed
         .or_else(|| args.fresh_seeds.then(crate::config::draw_seed));
-    if args.budget.is_some() && !names_system(&args.file) {
+    if args.budget.is_some() && args.subjects.len() == 1 && !names_system(&args.subjects[0]) {
         return Err(Failure::Usage(
             "--budget applies only to a system; set `budget` in the campaign file".to_owned(),
         ));

@@ -16,6 +16,7 @@ use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Isolation, Level, Order};
 use splitbrain_reports::results::ClaimVerdict;
 use splitbrain_runner::assess::names::FINAL_READS;
+use splitbrain_runner::config::registry::Registry;
 
 use super::check_assessment;
 use super::check_claim::{OWN_CLAIMS, Run};
@@ -24,7 +25,6 @@ use super::check_notes::{note_injectors, note_no_times};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{history_file, visualise};
-
 use crate::assess::stored;
 use crate::check::{HistoryOptions, flat};
 use crate::exit::Exit;
@@ -32,10 +32,8 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::report::responders;
 use crate::store::RunDirectory;
-
 use crate::terminal;
 use crate::workload::Model;
-use splitbrain_runner::config::registry::Registry;
 
 /// The text at the end of `check --help`.
 pub(super) const MORE: &str = "\

@@ -6,14 +6,14 @@ use clap::Args;
 use serde::Serialize;
 use splitbrain_nemesis::sandbox::{self, Probe, SubordinateIds};
 use splitbrain_nemesis::schedule::FaultKind;
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
 use crate::output;
 use crate::terminal;
-use splitbrain_runner::config::registry::Registry;
-use splitbrain_systems::TestedSystem;
 
 /// The arguments of `doctor`.
 #[derive(Args, Debug)]

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::{CATALOG, CLIENT_FILES, SCHEMA, STARTERS, SystemSpec};
 
 use super::init_campaign;
@@ -12,7 +13,6 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::terminal;
 use crate::{names, output};
-use splitbrain_runner::config::registry::Registry;
 
 const SCHEMA_FILE: &str = "system.schema.json";
 

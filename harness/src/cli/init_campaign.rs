@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use splitbrain_runner::config::registry::Registry;
+
 use super::init::create;
 use crate::campaign::file::{CampaignFile, names_system};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::rerun;
 use crate::terminal;
-use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `init` that select this module.
 pub(super) const TEMPLATES: [&str; 2] = ["campaign", "github"];

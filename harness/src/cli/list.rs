@@ -5,14 +5,14 @@ use serde_json::{Value, json};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_nemesis::schedule::{FaultKind, FaultSpec};
+use splitbrain_runner::config::registry::Registry;
+use splitbrain_systems::TestedSystem;
 use splitbrain_systems::{MutantInfo, Venue};
 
 use crate::output::{self, Table};
 use crate::terminal;
 use crate::workload::Workload;
 use crate::workload::ops::OWN_RULE;
-use splitbrain_runner::config::registry::Registry;
-use splitbrain_systems::TestedSystem;
 
 /// The arguments of `list`.
 #[derive(Args, Debug)]

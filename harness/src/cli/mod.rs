@@ -40,8 +40,7 @@ use std::process::ExitCode;
 use clap::{Args, CommandFactory, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
 use splitbrain_node::NodeArgs;
-
-use check::CheckArgs;
+use splitbrain_runner::config::registry::Registry;
 
 use crate::bisect::{self, BisectOptions};
 use crate::compare::{self, ComparisonOptions};
@@ -58,7 +57,7 @@ use crate::simulate::{self, SimulateOptions};
 use crate::terminal::{self, print};
 use crate::trials;
 use crate::{config, output, run};
-use splitbrain_runner::config::registry::Registry;
+use check::CheckArgs;
 
 /// Tests replicated systems: starts a cluster on this machine, injects faults, and checks the history of client operations
 /// for consistency violations.

@@ -5,6 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use splitbrain_runner::config::registry::Registry;
 
 use crate::assess::stored;
 use crate::bug_report;
@@ -16,7 +17,6 @@ use crate::failure::Result;
 use crate::output;
 use crate::store::{ComparisonDirectory, RunDirectory};
 use crate::terminal;
-use splitbrain_runner::config::registry::Registry;
 
 /// The arguments of `report`.
 #[derive(Args, Debug)]

@@ -25,7 +25,6 @@ use super::check::{CheckArgs, caveats, exit, format_warning, lacks_real_time};
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
-
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
+use splitbrain_runner::config::registry::Registry;
 
 use crate::assess::names::CONTROL_APPLIED;
 use crate::config::control::{self, Control};
@@ -19,7 +20,6 @@ use crate::output::{self, paragraph};
 use crate::run::diagnosis;
 use crate::trials::{Stored, retention, run_alone};
 use crate::workload::{Model, Weights};
-use splitbrain_runner::config::registry::Registry;
 
 /// A queue that is almost empty would lose nothing in a rollback.
 const GROWING_QUEUE: Weights = Weights {

@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::{Deserialize, Serialize};
+use splitbrain_nemesis::schedule::Schedule;
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::migrate;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
+use splitbrain_runner::config::registry::Registry;
 
 use crate::assess::stored;
 use crate::config;
@@ -29,8 +31,6 @@ use crate::shrink::{has_same_error, is_reproduced};
 use crate::store::RunDirectory;
 use crate::trials::retention::results_in;
 use crate::trials::{Stored, run_alone};
-use splitbrain_nemesis::schedule::Schedule;
-use splitbrain_runner::config::registry::Registry;
 
 /// What to run again.
 #[derive(Args, Debug)]

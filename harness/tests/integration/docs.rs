@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::markdown::{prose, spans};
-use crate::support::{self, said};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use splitbrain_studies::campaign::file::CampaignFile;
 use splitbrain_systems::{SCHEMA, SystemSpec};
+
+use crate::support::markdown::{prose, spans};
+use crate::support::{self, said};
 
 /// The project's own folder.
 fn root() -> PathBuf {
@@ -191,6 +192,7 @@ fn the_configuration_reference_lists_exactly_the_accepted_keys() {
         ("Campaign file", campaign(json!({"unknown": 0}))),
         ("Thresholds", campaign(json!({"thresholds": {"unknown": 0}}))),
         ("Matrix", campaign(json!({"matrix": [{"unknown": 0}]}))),
+        ("Compare", campaign(json!({"compare": [{"unknown": 0}]}))),
         ("Hunt", campaign(json!({"hunt": [{"unknown": 0}]}))),
     ] {
         assert_eq!(

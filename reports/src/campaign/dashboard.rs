@@ -1,6 +1,7 @@
 //! The top of a campaign's page: the tested builds and the state of the bugs.
 
 use super::results::Campaign;
+use crate::comparison::Trend;
 use crate::results::{RunVerdict, SystemError};
 
 /// Everything that the page of a campaign shows.
@@ -22,6 +23,8 @@ pub struct Dashboard {
     pub system_error: Option<SystemError>,
     /// What the latest nightly run did not test, a sentence each. This does not affect the verdict.
     pub limits: Vec<String>,
+    /// The comparisons of the latest nightly run, with their earlier results.
+    pub comparisons: Vec<Trend>,
 }
 
 /// Whether a nightly run passes, and why.
@@ -66,6 +69,7 @@ impl From<Campaign> for Dashboard {
             fixed: Vec::new(),
             system_error: None,
             limits: Vec::new(),
+            comparisons: Vec::new(),
         }
     }
 }

@@ -14,7 +14,14 @@ pub(super) struct Matrix {
     /// System and read mode.
     pub(super) columns: Vec<(String, String)>,
     /// The cells of each nightly run in row-major order. A cell is `None` if no test was planned for it.
-    pub(super) nights: Vec<Vec<Option<Counts>>>,
+    pub(super) nights: Vec<Vec<Option<Totals>>>,
+}
+
+/// The runs of one cell of the matrix.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Totals {
+    pub(super) counts: Counts,
+    pub(super) stale_reads: u64,
 }
 
 impl Matrix {
@@ -35,13 +42,14 @@ impl Matrix {
         let columns = numbered(&mut indexes);
         let mut layers = Vec::new();
         for night in nights {
-            let mut cells: Vec<Option<Counts>> = vec![None; rows.len() * columns.len()];
+            let mut cells: Vec<Option<Totals>> = vec![None; rows.len() * columns.len()];
             for unit in night.units.iter().filter(is_included) {
                 let row = conditions[&(unit.workload.as_str(), unit.faults.as_str())];
                 for (mode, state) in &unit.modes {
                     let column = indexes[&(unit.subject.as_str(), mode.as_str())];
-                    let cell = &mut cells[row * columns.len() + column];
-                    cell.get_or_insert_default().add(*state);
+                    let cell = cells[row * columns.len() + column].get_or_insert_default();
+                    cell.counts.add(*state);
+                    cell.stale_reads += unit.stale_reads.get(mode).unwrap_or(&0);
                 }
             }
             layers.push(cells);
@@ -83,7 +91,7 @@ impl Matrix {
             cells: cells
                 .iter()
                 .enumerate()
-                .map(|(column, counts)| (at * width + column, counts.map(|counts| Cell::new(&counts))))
+                .map(|(column, counts)| (at * width + column, counts.map(Cell::of_matrix)))
                 .collect(),
         })
         .collect()
@@ -119,6 +127,16 @@ pub(super) struct Cell {
 }
 
 impl Cell {
+    /// A claim may allow stale reads, so a pass does not show them.
+    fn of_matrix(totals: Totals) -> Self {
+        let mut cell = Self::new(&totals.counts);
+        if totals.stale_reads > 0 {
+            let separator = if cell.rest.is_empty() { "" } else { " · " };
+            cell.rest += &format!("{separator}{} stale", count(totals.stale_reads));
+        }
+        cell
+    }
+
     pub(super) fn new(counts: &Counts) -> Self {
         let worst = counts.worst().unwrap_or(State::NotRun);
         let style = state_style(worst);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::grid::Matrix;
+use super::grid::Totals;
 use super::nights::Counts;
 use super::results::{Campaign, Kept, State, Unit};
 use crate::format::shorten;
@@ -21,7 +22,7 @@ const REASON_MAX: usize = 260;
 #[derive(Serialize)]
 pub(super) struct Data<'a> {
     nights: Vec<&'a str>,
-    /// The matrix cells of each nightly run: five counts, or 0 if no test was planned.
+    /// The matrix cells of each nightly run: the count of each state and then of the stale reads, or 0 if no test was planned.
     matrix: Vec<Vec<CellData>>,
     units: Columns<'a>,
 }
@@ -30,7 +31,7 @@ pub(super) struct Data<'a> {
 #[serde(untagged)]
 enum CellData {
     None(u8),
-    Counts([u64; State::ALL.len()]),
+    Counts(Vec<u64>),
 }
 
 /// The listed units, with one column per property. Interned strings are indexes into `texts`, where 0 is the
@@ -75,7 +76,7 @@ pub(super) struct Listed {
 pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Listed) {
     let mut all: Vec<(usize, usize, &Unit)> = Vec::new();
     for (night, of_night) in campaign.nights.iter().enumerate() {
-        let units = of_night.units.iter().enumerate();
+        let units = of_night.runs().enumerate();
         all.extend(units.map(|(place, unit)| (night, place, unit)));
     }
     // If the budget is exceeded, omit passes first, starting with the oldest.
@@ -95,9 +96,12 @@ pub(super) fn data<'a>(campaign: &'a Campaign, matrix: &Matrix) -> (Data<'a>, Li
         }
     }
     units.texts = interned.texts;
-    let cell =
-        |counts: &Option<Counts>| counts.map_or(CellData::None(0), |counts| CellData::Counts(counts.0));
-    let layer = |cells: &Vec<Option<Counts>>| cells.iter().map(cell).collect();
+    let cell = |totals: &Option<Totals>| {
+        totals.map_or(CellData::None(0), |it| {
+            CellData::Counts([&it.counts.0[..], &[it.stale_reads]].concat())
+        })
+    };
+    let layer = |cells: &Vec<Option<Totals>>| cells.iter().map(cell).collect();
     let data = Data {
         nights: campaign.nights.iter().map(|night| night.name.as_str()).collect(),
         matrix: matrix.nights.iter().map(layer).collect(),

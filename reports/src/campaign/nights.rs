@@ -46,7 +46,7 @@ pub(crate) struct NightFigures {
 impl NightFigures {
     pub(crate) fn new(night: &Night) -> Self {
         let (mut clean, mut planted) = (Counts::default(), Counts::default());
-        for unit in &night.units {
+        for unit in night.runs() {
             let counts = if unit.planted { &mut planted } else { &mut clean };
             counts.add(unit.state);
         }
@@ -59,8 +59,8 @@ impl NightFigures {
             name: night.name.clone(),
             clean,
             planted,
-            detected_ms: sorted(&mut night.units.iter().filter_map(|unit| unit.detected_ms)),
-            check_ms: sorted(&mut night.units.iter().filter_map(|unit| unit.check_ms)),
+            detected_ms: sorted(&mut night.runs().filter_map(|unit| unit.detected_ms)),
+            check_ms: sorted(&mut night.runs().filter_map(|unit| unit.check_ms)),
         }
     }
 

@@ -3,6 +3,8 @@
 use askama::Template;
 use splitbrain_checker::stats::quantile;
 
+use super::comparison::ComparisonView;
+use super::coverage::{self, Coverage};
 use super::dashboard::Dashboard;
 use super::grid::{self, Matrix, MatrixRow, Strip};
 use super::listing::{self, Listed};
@@ -68,6 +70,9 @@ impl Dashboard {
                 .collect(),
             figures: nights.iter().map(FiguresRow::new).collect(),
             left_out: left_out(&listed),
+            comparisons: self.comparisons.iter().map(ComparisonView::new).collect(),
+            coverage: coverage::of(&campaign.nights),
+            has_mutants: nights.iter().any(|it| it.planted.total() > 0),
             units: count(listed.of as u64),
             data: json_for_script(&data),
         };
@@ -116,6 +121,9 @@ struct Page<'a> {
     violated: bool,
     plots: Vec<PlotView>,
     figures: Vec<FiguresRow<'a>>,
+    comparisons: Vec<ComparisonView<'a>>,
+    coverage: Vec<Coverage<'a>>,
+    has_mutants: bool,
     left_out: String,
     units: String,
     data: String,
@@ -184,9 +192,14 @@ fn facts(dashboard: &Dashboard, campaign: &Campaign, latest: Option<&NightFigure
             "Passed",
             count(latest.clean.of(State::Pass)),
             format!(
-                "{} unknown · {} errors; mutants are excluded",
+                "{} unknown · {} errors{}",
                 count(latest.clean.of(State::Unknown)),
-                count(latest.clean.of(State::HarnessError))
+                count(latest.clean.of(State::HarnessError)),
+                if latest.planted.total() > 0 {
+                    "; mutants are excluded"
+                } else {
+                    ""
+                }
             ),
         ),
         match dashboard.gate {

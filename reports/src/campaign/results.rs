@@ -1,5 +1,7 @@
 //! The input data of a campaign's page. The caller computes all verdicts.
 
+use std::collections::BTreeMap;
+
 use crate::results::RunVerdict;
 
 /// One nightly run of a campaign, with the earlier ones.
@@ -54,7 +56,10 @@ pub enum State {
     Violation,
 }
 
-/// One planned run.
+/// The faults of a run that has none.
+pub const NO_FAULTS: &str = "no faults";
+
+/// One planned run, hunt or compared system, or one run of these.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Unit {
     /// Its id.
@@ -75,6 +80,8 @@ pub struct Unit {
     pub state: State,
     /// The result of each read mode.
     pub modes: Vec<(String, State)>,
+    /// By read mode, the number of stale reads.
+    pub stale_reads: BTreeMap<String, u64>,
     /// The reason for the result. Empty if the unit was not run.
     pub reason: String,
     /// The time from cluster start to the completion of the op that exposes the violation, in milliseconds.
@@ -89,6 +96,20 @@ pub struct Unit {
     pub command: String,
     /// The stored artifacts of the run.
     pub kept: Kept,
+    /// Whether it is a hunt.
+    pub is_hunt: bool,
+    /// The runs of a hunt or a comparison.
+    pub runs: Vec<Unit>,
+}
+
+impl Night {
+    /// Its runs. A hunt or a comparison stands for its own, and is also listed if none of them has its result.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = &Unit> {
+        self.units.iter().flat_map(|unit| {
+            let is_shown = unit.runs.iter().any(|run| run.state >= unit.state);
+            (!is_shown).then_some(unit).into_iter().chain(&unit.runs)
+        })
+    }
 }
 
 /// The stored artifacts of a run that the page can link to.

@@ -35,18 +35,19 @@ pub(super) struct CounterexampleView {
 /// The cells of the read mode in this `row`, one for each scenario.
 pub(super) fn cells<'a>(comparison: &'a Comparison, row: usize, mode: &Mode<'_>) -> Vec<CellView<'a>> {
     let view = |(column, (scenario, cell)): (usize, (&'a super::Scenario, &'a Cell))| {
-        CellView::new(
-            &scenario.title,
-            cell,
-            format!("counterexample-{}-{}", row + 1, column + 1),
-        )
+        CellView::new(&scenario.title, cell, counterexample_id(row, column))
     };
     let cells = comparison.cells(mode.contestant, mode.read_mode);
     cells.enumerate().map(view).collect()
 }
 
+/// The ID of the section with the counterexample of a cell.
+pub(super) fn counterexample_id(row: usize, column: usize) -> String {
+    format!("counterexample-{}-{}", row + 1, column + 1)
+}
+
 impl<'a> CellView<'a> {
-    fn new(scenario: &'a str, cell: &'a Cell, id: String) -> Self {
+    pub(super) fn new(scenario: &'a str, cell: &'a Cell, id: String) -> Self {
         let held = (cell.model.as_deref()).map(|model| model_held(model, cell.clients_moved));
         let anomaly = cell.anomaly_in_words();
         let (class, text, detail) = match cell.outcome {

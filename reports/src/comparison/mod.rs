@@ -9,6 +9,7 @@ mod page;
 mod results;
 mod scenarios;
 mod summary;
+mod trend;
 
 pub use isolation::Isolation;
 pub use matrix::model_held;
@@ -16,7 +17,10 @@ pub use overall::{Mode, missing_costs, modes};
 pub use page::comparison_page;
 pub use results::{
     AroundCut, Availability, Comparison, Contestant, Example, Row, Run, SLOT_MS, SLOTS_MIN, Setting, Slots,
-    Updates,
+    SystemResult, Updates,
 };
 pub use scenarios::{Cell, Outcome, Scenario};
 pub use summary::findings;
+pub use trend::{Change, NightlyComparison, Trend};
+
+pub(crate) use trend::{Figures, TrendRow};

@@ -54,6 +54,23 @@ pub struct Comparison {
     /// By system, what its runs observed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub assessments: BTreeMap<String, Assessment>,
+    /// By system, the result of its runs alone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub systems: BTreeMap<String, SystemResult>,
+}
+
+/// The result of one compared system.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SystemResult {
+    /// The worst verdict of its runs.
+    pub verdict: RunVerdict,
+    /// Why, in a sentence.
+    pub reason: String,
+    /// Why one of its runs has no verdict, if that is so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap: Option<String>,
+    /// Its median failover time under the shared faults, unless the host was overloaded.
+    pub failover_ms: Option<f64>,
 }
 
 impl Comparison {

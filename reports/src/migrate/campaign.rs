@@ -155,4 +155,23 @@ mod tests {
         assert_eq!(event(json!({"unmasked": "text"})), None);
         assert_eq!(event(json!("tracking")), Some(json!("tracking")));
     }
+
+    #[test]
+    fn the_signatures_of_a_record_become_findings_and_warnings() {
+        let signature = |id, mode, model, anomaly| json!({"id": id, "subject": "raft", "read_mode": mode, "model": model, "anomaly": anomaly, "shape": "w>r"});
+        let migrated = record(json!({"signatures": [
+            signature("a", "log", "linearizable", "stale read"),
+            signature("b", "warning", "warning", "term-decreased"),
+            signature("c", "log", "linearizable", "unconfirmed lost write"),
+        ]}));
+        assert_eq!(migrated["warnings"], json!(["term-decreased"]));
+        let findings = migrated["findings"].as_array().unwrap().iter();
+        assert_eq!(
+            Vec::from_iter(findings.map(|it| json!([it["id"], it["anomaly"], it["confirmed"]]))),
+            [
+                json!(["a", "stale read", true]),
+                json!(["c", "lost write", false])
+            ]
+        );
+    }
 }

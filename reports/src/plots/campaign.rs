@@ -9,6 +9,7 @@ use super::frame::{self, Entry, Sheet};
 use super::mark::{Mark, Shape};
 use super::theme;
 use crate::campaign::{NightFigures, State};
+use crate::comparison::{Figures, Trend};
 
 /// The size of these plots in pixels, chosen so that two fit side by side.
 const WIDTH: u32 = 600;
@@ -16,9 +17,18 @@ const HEIGHT: u32 = 210;
 /// The maximum number of date labels on the x axis.
 const DATES_MAX: usize = 8;
 
+/// Their number has no common factor with that of the colors, so the first 30 series differ.
+const SHAPES: [Shape; 5] = [
+    Shape::Dot,
+    Shape::Square,
+    Shape::Triangle,
+    Shape::Ring,
+    Shape::HollowSquare,
+];
+
 /// A series with one value per nightly run, or `None` if there is no measurement.
-struct Line {
-    text: &'static str,
+struct Line<'a> {
+    text: &'a str,
     shape: Shape,
     colour: RGBColor,
     values: Vec<Option<f64>>,
@@ -26,22 +36,75 @@ struct Line {
 
 /// The plots for these nightly runs, which are ordered oldest first.
 pub(crate) fn plots(nights: &[NightFigures]) -> Vec<Plot> {
-    if nights.is_empty() {
+    // One nightly run has no trend.
+    if nights.len() < 2 {
         return Vec::new();
     }
-    vec![
+    [
         runs(nights),
         failures(nights),
         detection(nights),
         checking(nights),
     ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+/// The plots of a comparison's figures.
+pub(crate) fn trend_plots(trend: &Trend) -> Vec<Plot> {
+    let names = Vec::from_iter(trend.nights().iter().map(|it| it.night.as_str()));
+    let plots = [
+        (
+            "staleness",
+            "Staleness",
+            "The stalest read of each read mode under the random faults. A gap means that no read was stale.",
+            trend.staleness_ms(),
+        ),
+        (
+            "latency",
+            "Read latency",
+            "The median under the random faults. A gap means that the host was overloaded.",
+            trend.latency_ms(),
+        ),
+        (
+            "failover",
+            "Failover time",
+            "The median time for which the majority side was unavailable.",
+            trend.failover_ms(),
+        ),
+    ];
+    let plot = |(name, title, caption, figures): (_, _, &str, Figures)| {
+        let measured = figures
+            .iter()
+            .filter(|(_, values)| values.iter().any(Option::is_some));
+        let lines = Vec::from_iter(measured.enumerate().map(|(at, (text, values))| Line {
+            text,
+            shape: SHAPES[at % SHAPES.len()],
+            colour: theme::SERIES[at % theme::SERIES.len()],
+            values: values.iter().map(|it| it.map(decade)).collect(),
+        }));
+        let all = || figures.iter().flat_map(|(_, values)| values).flatten().copied();
+        let axis = Axis::milliseconds(all().reduce(f64::min)?, all().reduce(f64::max)?);
+        Some(Plot::drawn(
+            name,
+            title,
+            format!("{caption} The scale is logarithmic."),
+            draw(&names, axis, &lines),
+        ))
+    };
+    plots.into_iter().filter_map(plot).collect()
+}
+
+fn names(nights: &[NightFigures]) -> Vec<&str> {
+    nights.iter().map(|it| it.name.as_str()).collect()
 }
 
 fn each(nights: &[NightFigures], value: impl Fn(&NightFigures) -> u64) -> Vec<Option<f64>> {
     nights.iter().map(|night| Some(value(night) as f64)).collect()
 }
 
-fn runs(nights: &[NightFigures]) -> Plot {
+fn runs(nights: &[NightFigures]) -> Option<Plot> {
     let lines = [
         Line {
             text: "finished",
@@ -66,15 +129,15 @@ fn runs(nights: &[NightFigures]) -> Plot {
         nights,
         "nights-runs",
         "Runs",
-        "Tests in each nightly run, including mutants.",
-        &lines,
+        "The runs of each nightly run, without replays.",
+        lines,
     )
 }
 
-fn failures(nights: &[NightFigures]) -> Plot {
+fn failures(nights: &[NightFigures]) -> Option<Plot> {
     let lines = [
         Line {
-            text: "violations without a mutant",
+            text: "violations",
             shape: Shape::Cross,
             colour: theme::ALARM,
             values: each(nights, |night| night.clean.of(State::Violation)),
@@ -98,19 +161,13 @@ fn failures(nights: &[NightFigures]) -> Plot {
             values: each(nights, |night| night.all().of(State::HarnessError)),
         },
     ];
-    let caption = "Tests that did not pass in each nightly run. Mutants are expected to cause violations.";
-    count_plot(
-        nights,
-        "nights-trouble",
-        "Violations and unknown",
-        caption,
-        &lines,
-    )
+    let caption = "The runs of each nightly run that did not pass.";
+    count_plot(nights, "nights-trouble", "Violations and unknown", caption, lines)
 }
 
-fn detection(nights: &[NightFigures]) -> Plot {
+fn detection(nights: &[NightFigures]) -> Option<Plot> {
     let caption = "Time from cluster start to the op that exposes the violation, over all tests of a nightly run \
-         that found one, including mutants. The scale is logarithmic. Gaps mark nightly runs without a \
+         that found one. The scale is logarithmic. Gaps mark nightly runs without a \
          violation.";
     durations(
         nights,
@@ -121,7 +178,7 @@ fn detection(nights: &[NightFigures]) -> Plot {
     )
 }
 
-fn checking(nights: &[NightFigures]) -> Plot {
+fn checking(nights: &[NightFigures]) -> Option<Plot> {
     let caption = "Time to check the history of one test, for each nightly run. The scale is logarithmic.";
     durations(nights, "nights-checking", "Checker time", caption, |night| {
         &night.check_ms
@@ -134,12 +191,24 @@ fn count_plot(
     name: &'static str,
     title: &'static str,
     caption: &str,
-    lines: &[Line],
-) -> Plot {
+    lines: impl IntoIterator<Item = Line<'static>>,
+) -> Option<Plot> {
+    let lines = Vec::from_iter(
+        lines
+            .into_iter()
+            .filter(|line| line.values.iter().flatten().any(|it| *it > 0.0)),
+    );
     let values = || lines.iter().flat_map(|line| line.values.iter().flatten());
     // With a maximum below four, the ticks would be fractional.
     let axis = Axis::linear(values().copied().fold(4.0, f64::max), "");
-    Plot::drawn(name, title, caption.to_owned(), draw(nights, axis, lines))
+    (!lines.is_empty()).then(|| {
+        Plot::drawn(
+            name,
+            title,
+            caption.to_owned(),
+            draw(&names(nights), axis, &lines),
+        )
+    })
 }
 
 /// Plots the median and maximum of the sorted durations that `of` returns, in milliseconds.
@@ -149,11 +218,9 @@ fn durations(
     title: &'static str,
     caption: &str,
     of: impl Fn(&NightFigures) -> &Vec<u64>,
-) -> Plot {
+) -> Option<Plot> {
     let all = || nights.iter().flat_map(|night| of(night).iter());
-    let (Some(min_ms), Some(max_ms)) = (all().min(), all().max()) else {
-        return Plot::empty(name, title, "No data for any of these nightly runs.");
-    };
+    let (min_ms, max_ms) = all().min().zip(all().max())?;
     let axis = Axis::milliseconds((*min_ms).max(1) as f64, (*max_ms).max(1) as f64);
     let place = |ms: Option<u64>| ms.map(|ms| decade(ms.max(1) as f64));
     let lines = [
@@ -176,11 +243,16 @@ fn durations(
                 .collect(),
         },
     ];
-    Plot::drawn(name, title, caption.to_owned(), draw(nights, axis, &lines))
+    Some(Plot::drawn(
+        name,
+        title,
+        caption.to_owned(),
+        draw(&names(nights), axis, &lines),
+    ))
 }
 
 /// The x axis, with each nightly run centered in its own interval.
-fn dates(nights: &[NightFigures]) -> Axis {
+fn dates(nights: &[&str]) -> Axis {
     let step = nights.len().div_ceil(DATES_MAX);
     // Count from the end, so that the latest nightly run always has a label.
     let ticks = (0..nights.len()).filter(|at| (nights.len() - 1 - at).is_multiple_of(step));
@@ -188,11 +260,11 @@ fn dates(nights: &[NightFigures]) -> Axis {
     Axis {
         low: -0.5,
         high: nights.len() as f64 - 0.5,
-        ticks: ticks.map(|at| (at as f64, short(&nights[at].name))).collect(),
+        ticks: ticks.map(|at| (at as f64, short(nights[at]))).collect(),
     }
 }
 
-fn draw(nights: &[NightFigures], y: Axis, lines: &[Line]) -> String {
+fn draw(nights: &[&str], y: Axis, lines: &[Line<'_>]) -> String {
     let legend: Vec<Entry> = lines
         .iter()
         .map(|line| Entry::new(line.shape, line.colour, line.text))

@@ -14,7 +14,7 @@ mod staleness;
 mod theme;
 mod thin;
 
-pub(crate) use campaign::plots as campaign_plots;
+pub(crate) use campaign::{plots as campaign_plots, trend_plots};
 pub(crate) use compare::isolation::plots as isolation_plots;
 pub(crate) use compare::plots as comparison_plots;
 pub(crate) use theme::for_page;

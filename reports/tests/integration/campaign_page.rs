@@ -2,13 +2,13 @@
 
 use std::fs;
 
-use crate::sample_campaign::campaign_page;
 use serde_json::{Value, json};
 use splitbrain_reports::campaign::{Campaign, State};
 use splitbrain_reports::results::RunVerdict;
 
 use crate::browser;
 use crate::sample_campaign;
+use crate::sample_campaign::campaign_page;
 
 /// Text that would inject markup if it were not escaped.
 const MARKUP: &str = "\"'`></title></textarea></script><script>window.injected=1</script><!--<img src=x \
@@ -69,7 +69,7 @@ fn neither_unknown_nor_what_was_not_run_looks_like_a_pass() {
         }
         let html = campaign_page(&campaign);
         let (_, grids) = html.split_once("id=\"strip\"").unwrap();
-        let (grids, _) = grids.split_once("id=\"trends\"").unwrap();
+        let (grids, _) = grids.split_once("</section>").unwrap();
         assert!(
             !grids.contains("<td class=\"pass\"") && !grids.contains("<td class=\"caught"),
             "{class}"

@@ -161,6 +161,7 @@ fn comparison() -> Comparison {
         notes: Vec::new(),
         scenarios: Vec::new(),
         assessments: std::collections::BTreeMap::new(),
+        systems: std::collections::BTreeMap::new(),
     }
 }
 

@@ -2,9 +2,9 @@
 
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_systems::TestedSystem;
 
 use super::Recording;
-use splitbrain_systems::TestedSystem;
 
 /// What could have violated the claims of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

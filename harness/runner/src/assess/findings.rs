@@ -2,13 +2,12 @@
 
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_checker::lost_writes::{Lost, missed};
-
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
+use splitbrain_reports::results::ViolatedRule;
 use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT};
 
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::output;
-use splitbrain_reports::results::ViolatedRule;
 
 /// Fewer missed writes may all have been overwritten before anything could observe them again.
 const MISSED_WRITES_MIN: u64 = 15;

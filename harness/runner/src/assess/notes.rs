@@ -2,6 +2,7 @@
 
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::FindingKind;
+use splitbrain_reports::read_cost::Missing;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 use splitbrain_systems::Clocks;
 
@@ -17,7 +18,6 @@ use crate::recording::Symptoms;
 use crate::report::messages::Summary;
 use crate::report::scenario::describe_faults;
 use crate::workload::ops::OWN_RULE;
-use splitbrain_reports::read_cost::Missing;
 
 /// Sets the hints, the statistics, and the notes, which include both.
 pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {

@@ -18,6 +18,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use splitbrain_checker::call::Call;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
+use splitbrain_reports::results::ViolatedRule;
 use splitbrain_systems::{Task, python_workload};
 
 use self::generator::Generator;
@@ -27,7 +28,6 @@ use crate::failure::{Failure, Result};
 use crate::workload::checker::{Checker, Verdict};
 use crate::workload::ops::{self, Effect, OWN_RULE};
 use crate::workload::{Mix, Model, OpGenerator, Ops, Workload};
-use splitbrain_reports::results::ViolatedRule;
 
 /// The default rate. The search asks the program about every step, so it is slower than with a built-in model.
 const RATE: f64 = 200.0;

@@ -4,18 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
-
 use splitbrain_checker::call::Call;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
+use splitbrain_reports::results::ViolatedRule;
 
 use super::json::{Event, Op, text};
 use super::process::{Launch, NoResponse, Process};
 use super::search::{Restart, Search, Transitions};
 use crate::output;
 use crate::workload::checker::{Verdict, Violation};
-use splitbrain_reports::results::ViolatedRule;
 
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;

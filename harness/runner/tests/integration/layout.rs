@@ -73,5 +73,5 @@ fn each_phase_imports_only_earlier_ones() {
 
 #[test]
 fn the_studies_have_no_cycle() {
-    assert_order("../studies/src", &["executor", "shrink", "hunt", "campaign"]);
+    assert_order("../studies/src", &["trials", "shrink", "hunt", "campaign"]);
 }

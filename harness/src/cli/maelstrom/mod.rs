@@ -9,6 +9,7 @@ use clap::Subcommand;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use splitbrain_isolation::Level;
 use splitbrain_node::maelstrom::MaelstromArgs;
+use splitbrain_runner::config::registry::Registry;
 
 use super::serve::{ServeArgs, serve};
 use crate::config::plan::node_names;
@@ -20,7 +21,6 @@ use crate::workload::Weights;
 use crate::{output, run};
 use crate::{terminal, trials};
 use args::TestArgs;
-use splitbrain_runner::config::registry::Registry;
 
 /// Tells a child process which of several runs it performs.
 const RUN_VARIABLE: &str = "SPLITBRAIN_MAELSTROM_RUN";

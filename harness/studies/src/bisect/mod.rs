@@ -13,6 +13,7 @@ mod tester;
 use std::path::PathBuf;
 
 use clap::Args;
+use splitbrain_runner::config::registry::Registry;
 
 use self::bug::Bug;
 use self::git::{Repository, Worktree};
@@ -31,7 +32,6 @@ use crate::trials::status::Status;
 use crate::units::Span;
 use crate::utc::Utc;
 use crate::{output, repro};
-use splitbrain_runner::config::registry::Registry;
 
 /// The name of a bisection and of its runs in a store.
 const NAME: &str = "bisect";

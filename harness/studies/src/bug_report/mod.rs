@@ -15,6 +15,7 @@ use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::event_log::{Cause, Entry};
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, FaultRecord, RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_runner::history::read_nemesis;
 use splitbrain_runner::logs;
 
@@ -29,7 +30,6 @@ use crate::store::RunDirectory;
 use crate::system_files::{self, StoredFile};
 use crate::workload::ops::OWN_RULE;
 use reproduction::{files, portable_upgrade, steps, without_directory};
-use splitbrain_runner::config::registry::Registry;
 
 const NS_PER_S: f64 = 1e9;
 /// Faults that ended at most this long before the counterexample may be related to it.

@@ -1,11 +1,11 @@
 //! Synthetic nightly runs for the tests: real plans with invented results.
 
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::record::{Circumstances, Judged, Record, UnitFinding};
-use splitbrain_runner::config::registry::Registry;
 
 /// A plan of so many units, half of them of a mutant.
 pub(super) fn plan(night: &str, units: u64) -> Plan {

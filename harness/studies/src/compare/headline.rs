@@ -1,5 +1,6 @@
 //! The verdict of a comparison, and the sentence that says how far it can be trusted.
 
+use splitbrain_reports::comparison::SystemResult;
 use splitbrain_reports::comparison::{Comparison, Run};
 use splitbrain_reports::results::RunVerdict;
 
@@ -8,9 +9,39 @@ use crate::output;
 
 /// The worst verdict of all runs. It is at best unknown if some never started.
 pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunVerdict, String) {
+    verdict_among(runs, columns, planned, |_| true)
+}
+
+/// The result of the system with this label, which has had these failover times.
+pub(super) fn of_system(
+    label: &str,
+    (runs, columns, planned): (&[Run], &[Column], usize),
+    failovers_ms: &mut [f64],
+) -> SystemResult {
+    let (verdict, reason) = verdict_among(runs, columns, planned, |run| run.contestant == label);
+    let mut counted = runs
+        .iter()
+        .chain(columns.iter().flat_map(|column| &column.counted));
+    let unknown = counted.find(|run| run.contestant == label && run.verdict == RunVerdict::Unknown);
+    failovers_ms.sort_by(f64::total_cmp);
+    SystemResult {
+        verdict,
+        reason,
+        gap: unknown.map(|run| run.reason.clone()),
+        failover_ms: failovers_ms.get(failovers_ms.len() / 2).copied(),
+    }
+}
+
+fn verdict_among(
+    runs: &[Run],
+    columns: &[Column],
+    planned: usize,
+    is_selected: impl Fn(&&Run) -> bool,
+) -> (RunVerdict, String) {
     let all = || {
         runs.iter()
             .chain(columns.iter().flat_map(|column| &column.counted))
+            .filter(&is_selected)
     };
     let worst = all().max_by_key(|run| run.verdict);
     match worst {
@@ -47,7 +78,7 @@ pub(super) fn verdict(runs: &[Run], columns: &[Column], planned: usize) -> (RunV
         _ => {
             let text = match all().count() {
                 1 => "every claim held".to_owned(),
-                count if count > runs.len() => {
+                count if count > runs.iter().filter(&is_selected).count() => {
                     format!("every claim held in all {count} runs, including the scenarios")
                 }
                 runs => format!("every claim held in each of {runs} runs"),

@@ -20,7 +20,7 @@ const EXCUSED: (&str, &str) = ("*", "outside its assumption");
 const VIOLATED: (&str, &str) = ("✗", "violates the claim");
 
 /// The matrix and its legend; empty if no scenario injected faults.
-pub(super) fn text(comparison: &Comparison, width: usize) -> String {
+pub(crate) fn text(comparison: &Comparison, width: usize) -> String {
     // The overview has the result of the long partition, and the line has no room for it.
     let is_shown = |it: &&Scenario| {
         it.name != super::Scenario::LongPartition.name()

@@ -15,6 +15,7 @@ mod example;
 mod headline;
 mod joint;
 mod matrix;
+mod nightly;
 mod options;
 mod overview;
 mod pacing;
@@ -23,6 +24,8 @@ mod pool;
 mod scenarios;
 mod table;
 
+pub(crate) use matrix::text as matrix_text;
+pub use nightly::NightlyOptions;
 pub use options::ComparisonOptions;
 pub use scenarios::Scenario;
 
@@ -30,6 +33,7 @@ use std::time::Duration;
 
 use splitbrain_reports::comparison::{Comparison, Run, Setting, comparison_page};
 use splitbrain_reports::results::{ClaimVerdict, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use self::child_run::{Assessments, ChildRun};
 use self::contestants::Entrant;
@@ -45,7 +49,6 @@ use crate::run;
 use crate::store::{self, ComparisonDirectory, RunDirectory};
 use crate::trials::{Batches, Stored};
 use crate::utc::Utc;
-use splitbrain_runner::config::registry::Registry;
 
 /// Runs the comparison, writes its files and prints its table.
 ///
@@ -106,6 +109,13 @@ pub fn run_comparison(options: &ComparisonOptions, registry: &Registry, print: P
     let mut comparison = field.finish(&started.readable(), columns.unwrap_or_default())?;
     if let Some(failure) = failure {
         comparison.notes.push(failure.clone());
+        for system in comparison
+            .systems
+            .values_mut()
+            .filter(|it| it.verdict < RunVerdict::HarnessError)
+        {
+            (system.verdict, system.reason) = (RunVerdict::HarnessError, failure.clone());
+        }
         if comparison.verdict < RunVerdict::HarnessError {
             (comparison.verdict, comparison.reason) = (RunVerdict::HarnessError, failure);
         }
@@ -329,7 +339,14 @@ impl<'a> Field<'a> {
                 times_ms.clear();
             }
         }
-        notes.extend(pacing::note(plan, failovers_ms));
+        let result = |(entrant, times_ms): (&Entrant, &mut Vec<f64>)| {
+            (
+                entrant.label(),
+                headline::of_system(&entrant.label(), (&runs, &columns, plan.runs.len()), times_ms),
+            )
+        };
+        let systems = plan.entrants.iter().zip(&mut failovers_ms).map(result).collect();
+        notes.extend(pacing::note(plan, &systems));
         notes.extend(pacing::changed_timeouts(plan));
         let (mut settings, mut of_shared_faults) = (Vec::new(), Vec::new());
         let smallest = plan.shapes.iter().map(|shape| shape.voters).min();
@@ -392,6 +409,7 @@ impl<'a> Field<'a> {
             notes,
             scenarios: scenarios::matrix(&of_shared_faults, faults_scheduled > 0, columns),
             assessments: child_run::conclude(assessments),
+            systems,
         };
         let qualifications = headline::qualifications(&comparison, overloaded);
         comparison.reason += &qualifications;

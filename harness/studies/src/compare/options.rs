@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, FromArgMatches as _};
+use serde::{Deserialize, Serialize};
 
 use super::scenarios::Scenario;
 use crate::catalog;
@@ -12,7 +13,6 @@ use crate::rerun;
 use crate::time_scale::stretch_for;
 use crate::units::{Concurrency, Span};
 use crate::workload::{KeyDistribution, Weights};
-use serde::{Deserialize, Serialize};
 
 /// The systems that are compared where nobody names any.
 const SYSTEMS_DEFAULT: [&str; 2] = ["raft", "zab"];
@@ -200,6 +200,9 @@ pub struct ComparisonOptions {
         help_heading = "Run"
     )]
     pub speed: Option<crate::config::Speed>,
+    /// The label of the build that a campaign tests.
+    #[arg(skip)]
+    pub build: Option<String>,
 }
 
 impl ComparisonOptions {

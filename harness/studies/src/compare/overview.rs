@@ -1,10 +1,10 @@
 //! One row for each read mode, in the terminal: its guarantee, its assumption, its cost and its behavior in a minority.
 
+use splitbrain_reports::comparison::missing_costs;
 use splitbrain_reports::comparison::{Comparison, Mode, modes};
 use splitbrain_reports::results::ClaimVerdict;
 
 use crate::output::{Table, claim_glyph, wrap};
-use splitbrain_reports::comparison::missing_costs;
 
 const UNKNOWN: &str = "–";
 

@@ -1,9 +1,11 @@
 //! The failover times of the compared systems. All get the same faults, so these must outlast the slowest failover.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::schedule::{FaultSpec, ScheduledFault};
+use splitbrain_reports::comparison::SystemResult;
 use splitbrain_reports::results::RunVerdict;
 
 use super::child_run::ChildRun;
@@ -177,22 +179,19 @@ pub(super) fn incomplete(child: &ChildRun) -> Option<String> {
         .then(|| format!("{}; the run is {}", results.reason, directory.display()))
 }
 
-/// A note with the median of each system's failover times, if there are at least two systems with any.
-pub(super) fn note(plan: &Plan, mut times_ms: Vec<Vec<f64>>) -> Option<String> {
-    let medians = plan
-        .entrants
-        .iter()
-        .zip(&mut times_ms)
-        .filter_map(|(entrant, times_ms)| {
-            times_ms.sort_by(f64::total_cmp);
-            let ms = times_ms.get(times_ms.len() / 2)?;
-            Some(format!("{} {:.1} s", entrant.label(), ms / 1e3))
-        });
-    let medians: Vec<String> = medians.collect();
-    (medians.len() > 1).then(|| {
+/// A note with the failover time of each system, if at least two have one.
+pub(super) fn note(plan: &Plan, systems: &BTreeMap<String, SystemResult>) -> Option<String> {
+    let time = |label: String| {
+        Some(format!(
+            "{label} {:.1} s",
+            systems.get(&label)?.failover_ms? / 1e3
+        ))
+    };
+    let times = Vec::from_iter(plan.entrants.iter().map(Entrant::label).filter_map(time));
+    (times.len() > 1).then(|| {
         format!(
             "Failover time, during which the majority side is unavailable: {}.",
-            medians.join(", ")
+            times.join(", ")
         )
     })
 }

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use splitbrain_nemesis::schedule::{FaultKind, Intervals};
 use splitbrain_reports::assessment::Limit;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::OfferedMode;
+use splitbrain_systems::TestedSystem;
 
 use super::child_run::Assessments;
 use super::contestants::{Entrant, contestants};
@@ -20,8 +22,6 @@ use crate::options::Options;
 use crate::output;
 use crate::units::{Concurrency, Span, SpanRange, Timing};
 use crate::workload::{Weights, Workload};
-use splitbrain_runner::config::registry::Registry;
-use splitbrain_systems::TestedSystem;
 
 const NODES_DEFAULT: [u16; 2] = [3, 5];
 
@@ -377,6 +377,7 @@ impl ComparisonOptions {
             schedule: self.schedule.clone(),
             time_limit: self.load_time(),
             failover_time: self.failover_time,
+            build: self.build.clone(),
             seed: Some(seed),
             name: Some(format!("{}-{}", entrant.file_name(), shape.file_name())),
             store: Some(self.store.clone()),

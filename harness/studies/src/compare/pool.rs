@@ -453,6 +453,7 @@ mod tests {
         Judged {
             seed,
             claim: Claim {
+                rules: Vec::new(),
                 system: "raft".into(),
                 read_mode: "lease".into(),
                 claim: "linearizable".into(),

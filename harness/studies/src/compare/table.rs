@@ -449,6 +449,7 @@ mod tests {
             notes: Vec::new(),
             scenarios: Vec::new(),
             assessments: std::collections::BTreeMap::new(),
+            systems: std::collections::BTreeMap::new(),
         }
     }
 

@@ -3,6 +3,7 @@
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
+use splitbrain_runner::config::registry::Registry;
 
 use super::events::Records;
 use super::record::Record;
@@ -19,7 +20,6 @@ use crate::shrink::{ShrinkOptions, shrink};
 use crate::store::RunDirectory;
 use crate::trials::RunSummary;
 use crate::units::Span;
-use splitbrain_runner::config::registry::Registry;
 
 /// The results, in the hunt's directory.
 pub(crate) const RECORD: &str = "hunt.json";

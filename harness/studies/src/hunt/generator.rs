@@ -3,6 +3,7 @@
 use splitbrain_nemesis::schedule::{
     Bursts, FaultKind, FaultSpec, Intervals, Schedule, ScheduledFault, UpgradeVariant,
 };
+use splitbrain_runner::config::registry::Registry;
 
 use super::combinations::{Combination, Counts, State};
 use super::crashes;
@@ -14,7 +15,6 @@ use super::steps::Steps;
 use super::strategy::{Method, Strategy};
 use super::trial::Trial;
 use crate::workload::{Random, Workload};
-use splitbrain_runner::config::registry::Registry;
 
 /// The least and the greatest duration of the load.
 const LOAD_MS: u64 = 9_000;

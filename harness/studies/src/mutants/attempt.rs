@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use super::options::{Plan, SEEDS_APART, Target};
 use crate::failure::{Failure, Result};
@@ -11,7 +12,6 @@ use crate::options::Options;
 use crate::output;
 use crate::simulate::{self, SimulateOptions, Watcher};
 use crate::trials::run_alone;
-use splitbrain_runner::config::registry::Registry;
 
 /// An attempt that is over.
 #[derive(Clone, Debug)]

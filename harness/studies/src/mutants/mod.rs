@@ -6,6 +6,7 @@ mod table;
 
 pub use options::MutantsOptions;
 
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::Venue;
 
 use self::attempt::{Attempt, Hunter};
@@ -14,7 +15,6 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::output;
 use crate::output::Print;
-use splitbrain_runner::config::registry::Registry;
 
 /// Runs the clean system and its mutants, and prints the detection table.
 ///

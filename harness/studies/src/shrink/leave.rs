@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use splitbrain_reports::assessment::FindingKind;
+use splitbrain_runner::config::registry::Registry;
 
 use super::record::{End, Other, Shrunk, Size};
 use super::rule;
@@ -19,7 +20,6 @@ use crate::report::write::store_results;
 use crate::rerun;
 use crate::store::RunDirectory;
 use crate::trials::retention::{move_run, update_paths};
-use splitbrain_runner::config::registry::Registry;
 
 /// The record of how a run was made smaller, in its folder.
 const RECORD: &str = "shrunk.json";

@@ -312,10 +312,8 @@ fn look(
 fn try_smaller(shrinker: &mut Shrinker) -> (End, Option<Failure>) {
     let mut ended = shrinker.shrink();
     if matches!(ended, Err(Stop::Budget)) {
-        // For this a part of the budget was kept.
-        if let Err(stop) = shrinker.confirm().and_then(|_| use_rest(shrinker)) {
-            ended = Err(stop);
-        }
+        // A part of the budget was reserved for this.
+        ended = shrinker.confirm().and_then(|_| use_rest(shrinker));
     }
     shrinker.fall_back();
     if ended.is_ok()
@@ -335,7 +333,11 @@ fn try_smaller(shrinker: &mut Shrinker) -> (End, Option<Failure>) {
 /// Spends what the confirmation has left of the budget on the steps that still fit.
 fn use_rest(shrinker: &mut Shrinker) -> std::result::Result<bool, Stop> {
     shrinker.is_finishing = true;
-    shrinker.shrink()
+    let is_minimal = shrinker.shrink()?;
+    match shrinker.has_skipped {
+        true => Err(Stop::Budget),
+        false => Ok(is_minimal),
+    }
 }
 
 /// Measures the run at each speed, until it fails in most of its repetitions.

@@ -1,6 +1,7 @@
 //! A run that can be made smaller: what it is, in numbers, and the same with less of something. Pure.
 
 use std::num::NonZeroU32;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use splitbrain_nemesis::schedule::{EventKind, Schedule};
@@ -13,7 +14,6 @@ use crate::time_scale::{self, TimeScale};
 use crate::units::Concurrency;
 use crate::units::Span;
 use crate::workload::Layout;
-use std::path::PathBuf;
 
 /// A key that serves so many ops is never replaced by another.
 const OPS_PER_KEY_WITHOUT_END: u64 = 1_000_000_000_000;

@@ -1,5 +1,7 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
+use std::num::NonZeroU32;
+
 use splitbrain_reports::results::JOINT;
 
 use super::ddmin::ddmin;
@@ -9,7 +11,6 @@ use super::setup::LONG_RUN;
 use super::timeline::{Quiet, Timeline};
 use super::trial::Shrinker;
 use crate::units::Span;
-use std::num::NonZeroU32;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
 const ROUNDS_MAX: u32 = 8;

@@ -193,6 +193,8 @@ pub(super) struct Shrinker {
     pub(super) passed: BTreeSet<String>,
     /// Whether the rest of the budget is too small to reserve a part, so that each step is confirmed at once.
     pub(super) is_finishing: bool,
+    /// Whether a step was skipped because it did not fit into that rest.
+    pub(super) has_skipped: bool,
 }
 
 impl Shrinker {
@@ -217,6 +219,7 @@ impl Shrinker {
             keep_nodes,
             passed: BTreeSet::new(),
             is_finishing: false,
+            has_skipped: false,
         }
     }
 
@@ -281,7 +284,10 @@ impl Shrinker {
                 }
                 match taken {
                     // A later candidate may be short enough.
-                    Err(Stop::Budget) if self.is_finishing => Ok(false),
+                    Err(Stop::Budget) if self.is_finishing => {
+                        self.has_skipped = true;
+                        Ok(false)
+                    }
                     taken => taken.map(|_| false),
                 }
             }

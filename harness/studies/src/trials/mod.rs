@@ -255,7 +255,7 @@ mod tests {
     fn a_child_receives_the_options_that_its_parent_has_sent() {
         let command = "splitbrain run --option a=1,,2 --concurrency 2n --rate 33.3 --mix read=1,write=2 --availability 0.5 \
         --arrivals uniform --key-distribution zipf --fault-time 1s-1500ms --fault-weights kill=2 --timing targeted \
-        --latency 1.5ms --read-cost=network --speed auto --control outage --coverage --build b --seed 18446744073709551615";
+        --latency 2ms --read-cost=network --speed auto --control outage --coverage --build b --seed 18446744073709551615";
         for options in [Options::default(), Options::from_command(command).unwrap()] {
             let sent = serde_json::to_string(&options).unwrap();
             assert_eq!(serde_json::from_str::<Options>(&sent).unwrap(), options);

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::results::RunResults;
+use splitbrain_runner::config::registry::Registry;
 
 use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::report::redraw::read_results;
 use crate::schedule_file;
 use crate::store::RunDirectory;
-use splitbrain_runner::config::registry::Registry;
 
 /// The faults as they were scheduled. `schedule.toml` names the nodes that they affected instead.
 const SCHEDULED: &str = "faults.toml";

@@ -3,6 +3,20 @@
 //! The child is this program with the hidden command `trial`. It reads its options as JSON from standard input, and prints one
 //! line of JSON for its results, or for the error that prevented them.
 
+use std::fs::File;
+use std::io;
+use std::io::{Seek as _, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::ExitCode;
+use std::process::{Command, Stdio};
+
+use nix::sys::prctl::set_pdeathsig;
+use nix::sys::signal::Signal;
+use rustix::fs::{MemfdFlags, memfd_create};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::cannot_start;
 use crate::config::options::Options;
 use crate::config::secrets::references;
@@ -12,18 +26,6 @@ use crate::fetch::image::{IMAGES, MAX_LAYER};
 use crate::fetch::{ALLOW_UNPINNED, CACHE};
 use crate::output;
 use crate::store::limits::{MAX_DATA, MAX_LOG, MAX_MEMORY};
-use nix::sys::prctl::set_pdeathsig;
-use nix::sys::signal::Signal;
-use rustix::fs::{MemfdFlags, memfd_create};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use std::fs::File;
-use std::io;
-use std::io::{Seek as _, Write as _};
-use std::os::unix::process::CommandExt as _;
-use std::path::Path;
-use std::process::ExitCode;
-use std::process::{Command, Stdio};
 
 /// The prefix of the variables for run options.
 const VARIABLES: &str = "SPLITBRAIN_";

@@ -525,4 +525,8 @@ fn a_search_finds_a_planted_bug_and_the_next_night_goes_on_from_what_it_learned(
     assert!(found.join("report.html").is_file(), "{}", found.display());
     let memory = root.path().join("corpus/raft-offset-after-message.json");
     assert!(memory.is_file(), "{}", memory.display());
+    let status = self::output(&["campaign", "status", dir.to_str().unwrap(), "--json"]);
+    let runs = value(&String::from_utf8_lossy(&status.stdout))["runs"].take();
+    let verdicts = Vec::from_iter(runs.as_array().unwrap().iter().map(|it| &it["verdict"]));
+    assert!(verdicts.contains(&&Value::from("violation")), "{runs}");
 }

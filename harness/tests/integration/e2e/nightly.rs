@@ -1,4 +1,4 @@
-//! `campaign nightly`, on a campaign of one run that always finds a violation.
+//! `campaign nightly`, on small campaigns whose results do not depend on a race.
 
 use std::fs;
 
@@ -72,6 +72,29 @@ fn an_interrupted_run_applies_its_gate() {
     });
     signal(&child, Signal::SIGTERM);
     finish(child, 143);
+}
+
+#[test]
+fn a_nightly_comparison_fails_and_names_the_read_mode_that_became_stale() {
+    let workspace = Workspace::new();
+    let night = |system: &str, code: i32| {
+        let campaign = format!(
+            "name = 'reads'\n[[compare]]\nsystems = ['{system}']\nread-modes = ['read-index', 'follower-local']\n\
+             scenarios = ['idle-leader']\nnemesis = ['none']\nrate = 100\ntime-limit = '2s'"
+        );
+        workspace.write("reads.toml", &campaign);
+        let output = workspace.expect("campaign nightly reads.toml --new", code);
+        Vec::from_iter(output.split_whitespace()).join(" ")
+    };
+    assert_contains(
+        &night("raft", 0),
+        &["raft/follower-local", "stale", "The gate passed"],
+    );
+    let output = night("raft/read-index-without-heartbeat", 1);
+    assert_contains(&output, &["2 nightly runs", "raft read-index", "The gate failed"]);
+    let page = workspace.read("nights/reads/campaign.html");
+    assert_contains(&page, &["id=\"comparison-1\"", "Read latency"]);
+    assert!(!page.contains("What the hunts tested"));
 }
 
 /// A campaign of one short run against `commits.py`.

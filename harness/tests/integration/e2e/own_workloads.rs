@@ -134,7 +134,8 @@ fn a_wrong_result_of_check_is_named() {
     let workspace = Workspace::new();
     workspace.write("history.edn", &counter_history(1));
     for (body, code, expected) in [
-        ("yield Violation('wrong sum', history)", 2, "instead of yielding"),
+        ("yield Violation('wrong sum', history)", 1, "wrong sum"),
+        ("yield 'wrong sum'", 2, "return None, or Violations"),
         (
             "return Violation('wrong sum', history[0])",
             2,
@@ -149,6 +150,29 @@ fn a_wrong_result_of_check_is_named() {
         let output = workspace.expect("check --model model.py history.edn", code);
         assert_contains(&Vec::from_iter(output.split_whitespace()).join(" "), &[expected]);
     }
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn each_rule_has_a_name_that_other_edits_keep() {
+    let workspace = Workspace::new();
+    workspace.write("history.edn", &counter_history(1));
+    let rules = |prefix: &str| {
+        let check = "from splitbrain import Violation\ndef check(history):\n    \
+                     yield Violation('too many', history)\n    yield Violation('too few', history)\n    \
+                     for op in history: yield Violation(f'{op.f} is late', [op], rule='late')\n";
+        workspace.write("model.py", &format!("{prefix}{check}"));
+        let output = workspace
+            .command("check --model model.py history.edn --json")
+            .output();
+        let report: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+        let findings = report["assessment"]["findings"].as_array().unwrap().iter();
+        Vec::from_iter(findings.map(|it| it["anomaly"].as_str().unwrap().to_owned()))
+    };
+    let names = rules("");
+    assert!(names.len() == 3 && names[0] != names[1], "{names:?}");
+    assert!(names[0].starts_with("check#") && names[2] == "late", "{names:?}");
+    assert_eq!(rules("import os\n\n"), names);
 }
 
 /// Successful operations in sequence, each as `process f key argument result`.

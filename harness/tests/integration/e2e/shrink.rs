@@ -8,12 +8,12 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, LatencyMs, RunResults, Ru
 use splitbrain_runner::config::configure;
 use splitbrain_runner::config::options::Options;
 use splitbrain_runner::config::plan::Plan;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_studies::shrink::record::{End, Shrunk};
 use splitbrain_studies::shrink::target::Target;
 use tempfile::TempDir;
 
 use crate::support::{self, Workspace, output, said};
-use splitbrain_runner::config::registry::Registry;
 
 /// The faults of a run as a file: the leader is cut off twice.
 const ISOLATED_TWICE: &str = r#"

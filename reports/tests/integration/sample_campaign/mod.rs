@@ -123,6 +123,9 @@ fn unit(night: &str, at: usize, place: usize, is_last: bool, random: &mut ChaCha
             .collect(),
         reason: reason(state, modes[broken], random),
         detected_ms: (state == State::Violation).then(|| 400 + u64::from(random.next_u32() % 20_000)),
+        stale_reads: std::collections::BTreeMap::new(),
+        is_hunt: false,
+        runs: Vec::new(),
         check_ms: (state != State::NotRun).then(|| 5 + u64::from(random.next_u32() % 900)),
         wall_ms: (state != State::NotRun).then(|| 31_000 + u64::from(random.next_u32() % 2_000)),
         failures: if state == State::Violation {

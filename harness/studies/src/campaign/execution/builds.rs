@@ -7,16 +7,19 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use splitbrain_reports::build::Build;
 use splitbrain_runner::build::identify;
+use splitbrain_runner::config::registry::Registry;
 
 use crate::campaign::planning::plan::{Plan, Unit};
 use crate::campaign::storage::directory::CampaignDirectory;
 use crate::campaign::storage::event::Event;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
-use splitbrain_runner::config::registry::Registry;
 
 /// A version command that prints the time changes its output within this period.
 const CLOCK_TICK: Duration = Duration::from_millis(1100);
+
+/// A compared mutant is a target. Other mutants are expected to fail, and have no bugs.
+const MUTANT: &str = "--mutant=";
 
 /// The options of a run that select its programs and their settings. Any setting may select a program, as an image tag does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,13 +27,17 @@ pub(crate) struct Target(Vec<String>);
 
 impl Target {
     pub(crate) fn of(unit: &Unit) -> Self {
-        Self::split(&unit.arguments).0
+        let mut target = Self::split(&unit.arguments).0;
+        target
+            .0
+            .retain(|word| unit.mutant.is_none() || !word.starts_with(MUTANT));
+        target
     }
 
     /// Separates the target from the other arguments.
     pub(crate) fn split(arguments: &[String]) -> (Self, Vec<String>) {
         let selects = |word: &String| {
-            let prefixes = ["--system=", "--upgrade-to=", "--option="];
+            let prefixes = ["--system=", MUTANT, "--upgrade-to=", "--option="];
             prefixes.iter().any(|it| word.starts_with(it))
         };
         let (target, others) = arguments.iter().cloned().partition(selects);
@@ -254,15 +261,19 @@ impl Builds {
 /// The build that a unit would test now. If it cannot be identified, the unit's run reports why.
 fn current(unit: &Unit, label: Option<&str>, registry: &Registry) -> Build {
     let target = Target::of(unit);
-    let arguments = if unit.is_search {
-        target.arguments()
-    } else {
+    let arguments = if unit.is_run() {
         &unit.arguments
+    } else {
+        target.arguments()
     };
     let mut build = Options::from_arguments(arguments)
         .and_then(|options| identify(options, registry))
         .unwrap_or_default();
     build.label = label.map(str::to_owned);
+    // It is a part of the same program as its system.
+    if let Some(mutant) = target.0.iter().find_map(|word| word.strip_prefix(MUTANT)) {
+        build.version = Some(format!("with the mutant {mutant}"));
+    }
     build
 }
 

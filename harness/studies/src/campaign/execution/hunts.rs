@@ -1,11 +1,13 @@
 //! The units that are hunts: their trials, and their results in the form of a run's.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::Deserialize;
 use splitbrain_reports::assessment::{Assessment, Finding, Gap, Limit};
 use splitbrain_reports::results::{OpCounts, RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use super::builds::Target;
 use super::tracker::{BUILD_CHANGED, Interruption, Tracker};
@@ -26,7 +28,6 @@ use crate::trials::status::roughly;
 use crate::trials::{Batches, Finished, Trial};
 use crate::units::Span;
 use crate::{hunt, output};
-use splitbrain_runner::config::registry::Registry;
 
 /// After a new bug, a hunt leaves half of its time for the investigation, but not more than this.
 const INVESTIGATION_MAX: Duration = Duration::from_secs(30 * 60);
@@ -219,7 +220,20 @@ pub(crate) fn results(unit: &Unit, child: &Finished) -> Option<RunResults> {
         return Some(results);
     }
 
-    let (tried, missing) = (record.tried(), record.missing_evidence());
+    let (tried, mut missing) = (record.tried(), record.missing_evidence());
+    // The comparison has tested the system, so this hunt need not cover everything. The gaps of single runs remain.
+    if unit.is_optional && record.complete_runs > 0 {
+        let gaps = assessment.gaps.extract_if(.., |it| it.run.is_none());
+        let names = BTreeSet::from_iter(gaps.map(|it| it.name));
+        if missing.take().is_some() || !names.is_empty() {
+            let detail = "the time after the comparison was too short for a complete hunt";
+            assessment.limits.push(Limit::of_run(
+                "short-hunt",
+                detail,
+                Some("raise --budget".to_owned()),
+            ));
+        }
+    }
     let (verdict, reason) = match (&record.found, record.failed.first()) {
         (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),
         _ if was_interrupted && assessment.findings.is_empty() => {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splitbrain_reports::results::RunResults;
+use splitbrain_runner::config::registry::Registry;
 
 use super::pool::Pool;
 use super::tracker::{Interruption, Tracker};
@@ -20,7 +21,6 @@ use crate::shrink::record::{End, Shrunk};
 use crate::trials::Finished;
 use crate::trials::retention::{results_in, runs_below};
 use crate::units::Span;
-use splitbrain_runner::config::registry::Registry;
 
 /// Shrinking may take as long as this many runs, or as the second number if the campaign has no budget.
 const SHRINK_RUNS: [u32; 2] = [40, 12];

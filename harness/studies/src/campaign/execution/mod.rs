@@ -1,6 +1,7 @@
 //! Executes one shard of a plan within its budget.
 
 pub(super) mod builds;
+mod comparisons;
 mod estimate;
 mod hunts;
 mod investigation;

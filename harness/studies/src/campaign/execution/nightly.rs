@@ -12,6 +12,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use splitbrain_runner::config::registry::Registry;
+
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::planning::file::CampaignFile;
 use crate::campaign::planning::plan::{Plan, check_night};
@@ -26,7 +28,6 @@ use crate::failure::{Failure, Result};
 use crate::output;
 use crate::rerun::quoted;
 use crate::utc::Utc;
-use splitbrain_runner::config::registry::Registry;
 
 /// An interrupted run is resumed if it was planned this recently, even after midnight. The next daily start plans a new one.
 const RESUMABLE_FOR: Duration = Duration::from_secs(20 * 3600);

@@ -2,13 +2,14 @@
 
 use std::time::{Duration, Instant};
 
+use splitbrain_runner::config::registry::Registry;
+
 use crate::campaign::planning::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::Result;
 use crate::trials::Trial;
 use crate::trials::capacity::Admission;
 use crate::trials::{Finished, Priority, Trials};
-use splitbrain_runner::config::registry::Registry;
 
 /// How often the pool checks whether another run can start.
 const POLL: Duration = Duration::from_millis(100);

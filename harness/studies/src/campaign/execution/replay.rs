@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
+use splitbrain_runner::config::registry::Registry;
 
 use super::pool::Pool;
 use super::tracker::{Interruption, Tracker};
@@ -15,7 +16,6 @@ use crate::config::draw_seed;
 use crate::failure::Result;
 use crate::output;
 use crate::trials::Finished;
-use splitbrain_runner::config::registry::Registry;
 
 /// The most replays of one bug on one target in one nightly run. Clean replays add up over nightly runs.
 const REPLAYS_MAX: usize = 30;

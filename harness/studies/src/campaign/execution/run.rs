@@ -5,9 +5,12 @@
 
 use std::time::Duration;
 
+use splitbrain_runner::config::registry::Registry;
+
 use super::pool::Budget;
 use super::tracker::{Interruption, Tracker};
 use super::units::{self, is_pending};
+use crate::campaign::planning::comparisons;
 use crate::campaign::planning::hunts::check_budget;
 use crate::campaign::planning::partition::Partition;
 use crate::campaign::planning::plan::Plan;
@@ -17,7 +20,6 @@ use crate::exit::Exit;
 use crate::failure::Result;
 use crate::store;
 use crate::store::compaction::Keep;
-use splitbrain_runner::config::registry::Registry;
 
 /// How a plan is executed.
 #[derive(Clone, Debug)]
@@ -62,13 +64,23 @@ pub fn execute(
     let total = options.budget.or(plan.header.budget.map(|budget| budget.0));
     let is_open_ended = plan.units.iter().any(|it| it.is_open_ended());
     total.filter(|_| is_open_ended).map(check_budget).transpose()?;
+    let own = plan
+        .units
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| plan.is_in_shard(*at, options.partition));
+    let own = Vec::from_iter(own.map(|(_, unit)| unit));
+    total
+        .map(|it| comparisons::check_budget(own.iter().copied(), it))
+        .transpose()?;
     directory.check_room()?;
     store::check_writable(&directory.runs())?;
     let mut tracker = Tracker::new(directory, plan, options, registry)?;
     tracker.budget = Budget::new(total, spent(&tracker, options)?);
 
     // Planned tests have a fixed length, and need more of the budget than a hunt.
-    let share = if is_open_ended { 0.5 } else { 0.25 };
+    let only_hunts = is_open_ended && own.iter().all(|it| it.compared.is_none());
+    let share = if only_hunts { 0.5 } else { 0.25 };
     let mut interruption = tracker.replay(tracker.budget.until(share), registry)?;
     if interruption.is_none() && is_open_ended {
         interruption = tracker.investigate(tracker.budget.until(share), registry)?;
@@ -109,7 +121,8 @@ fn spent(tracker: &Tracker<'_>, options: &Execution) -> Result<Duration> {
     });
     let records = (0..).zip(tracker.directory.records(plan)?);
     // A unit that runs again gets its time again.
-    let finished = records.filter(|(at, it)| options.partition.has(*at) && !is_pending(it.as_ref(), options));
+    let finished = records
+        .filter(|(at, it)| plan.is_in_shard(*at, options.partition) && !is_pending(it.as_ref(), options));
     let units = finished.filter_map(|(_, it)| it.and_then(|it| Some(it.wall_ms? / it.jobs.max(1) as u64)));
     Ok(Duration::from_millis(replays.chain(units).sum())
         + time_of_interrupted(&events, plan, options.partition))
@@ -119,7 +132,7 @@ fn spent(tracker: &Tracker<'_>, options: &Execution) -> Result<Duration> {
 fn time_of_interrupted(events: &[Event], plan: &Plan, partition: Partition) -> Duration {
     let is_in_shard = |id: &String| {
         let place = plan.units.iter().position(|unit| unit.id == *id);
-        place.is_some_and(|place| partition.has(place))
+        place.is_some_and(|place| plan.is_in_shard(place, partition))
     };
     let spent_ms = events.iter().map(|event| match event {
         Event::Interrupted { unit, spent_ms, .. } if is_in_shard(unit) => *spent_ms,

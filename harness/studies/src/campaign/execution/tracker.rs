@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use splitbrain_reports::assessment::{FindingKind, Gap, Limit};
 use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use super::builds::{Builds, Target};
 use super::hunts::unexplained_gap;
@@ -26,7 +27,6 @@ use crate::trials::Finished;
 use crate::trials::RunSummary;
 use crate::trials::Trial;
 use crate::trials::retention::{results_in, runs_below};
-use splitbrain_runner::config::registry::Registry;
 
 /// Why the findings of a run belong to no build.
 pub(crate) const BUILD_CHANGED: &str = "in a run during which the build changed";
@@ -201,14 +201,20 @@ impl<'a> Tracker<'a> {
         Ok(())
     }
 
-    fn add_run(&mut self, unit: &Unit, results: &RunResults, run: &Path, registry: &Registry) -> Result<()> {
+    pub(super) fn add_run(
+        &mut self,
+        unit: &Unit,
+        results: &RunResults,
+        run: &Path,
+        registry: &Registry,
+    ) -> Result<()> {
         let (occurrences, target) = (Occurrence::all(results), Target::of(unit));
         if occurrences.is_empty() {
             return Ok(());
         }
-        let mut reproducer = match unit.is_search {
-            true => Reproducer::of_run(run, &target, registry)?,
-            false => Reproducer::of_unit(unit),
+        let mut reproducer = match unit.is_run() {
+            true => Reproducer::of_unit(unit),
+            false => Reproducer::of_run(run, &target, registry)?,
         };
         reproducer.add_failure(results);
         let (build, measured) = (self.builds.of(&target), self.known.measured_bugs(unit.product()));

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_runner::config::registry::Registry;
 
 use super::builds::Target;
 use super::estimate::Estimate;
@@ -15,6 +16,7 @@ use super::run::Execution;
 use super::tracker::{BUILD_CHANGED, Interruption, Tracker};
 use crate::campaign::planning::hunts::HUNT_MIN;
 use crate::campaign::planning::plan::{Plan, Unit};
+use crate::campaign::planning::planned_file::PlannedFile;
 use crate::campaign::storage::directory::{CampaignDirectory, Claimed};
 use crate::campaign::storage::event::Event;
 use crate::campaign::storage::record::{Circumstances, Record};
@@ -27,7 +29,6 @@ use crate::trials::retention::results_in;
 use crate::trials::status::roughly;
 use crate::trials::{Finished, Priority, Trials};
 use crate::utc::Utc;
-use splitbrain_runner::config::registry::Registry;
 
 /// After a new bug, planned tests leave this part of the budget for its investigation.
 const RESERVED_PART: u32 = 4;
@@ -53,12 +54,12 @@ pub(super) fn execute<'a>(
     })
 }
 
-struct Shard<'a, 'b> {
-    tracker: &'b mut Tracker<'a>,
-    directory: &'a CampaignDirectory,
-    plan: &'a Plan,
+pub(super) struct Shard<'a, 'b> {
+    pub(super) tracker: &'b mut Tracker<'a>,
+    pub(super) directory: &'a CampaignDirectory,
+    pub(super) plan: &'a Plan,
     jobs: usize,
-    options: &'b Execution,
+    pub(super) options: &'b Execution,
     shortened_hunt: Option<&'a Unit>,
     /// The positions in the plan of the units to run.
     queue: VecDeque<usize>,
@@ -66,7 +67,7 @@ struct Shard<'a, 'b> {
     /// When each running unit began, by its position.
     since: BTreeMap<usize, Instant>,
     estimate: Estimate,
-    progress: Progress,
+    pub(super) progress: Progress,
 }
 
 /// A unit that is running.
@@ -81,11 +82,13 @@ impl<'a, 'b> Shard<'a, 'b> {
     fn new(tracker: &'b mut Tracker<'a>, options: &'b Execution) -> Result<Self> {
         let (directory, plan) = (tracker.directory, tracker.plan);
         let records = directory.records(plan)?;
-        let places = (0..plan.units.len()).filter(|at| options.partition.has(*at));
-        let (queue, finished): (VecDeque<usize>, VecDeque<usize>) =
+        let places = (0..plan.units.len()).filter(|at| plan.is_in_shard(*at, options.partition));
+        let (pending, finished): (Vec<usize>, Vec<usize>) =
             places.partition(|at| is_pending(records[*at].as_ref(), options));
+        let mut queue = Vec::from_iter(pending.iter().map(|at| plan.group(*at).start));
+        queue.dedup();
         let mut estimate = Estimate::default();
-        for place in &finished {
+        for place in finished.iter().filter(|at| plan.units[**at].compared.is_none()) {
             if let Some(wall_ms) = records[*place].as_ref().and_then(|it| it.wall_ms) {
                 estimate.finished(&plan.units[*place], Duration::from_millis(wall_ms));
             }
@@ -95,8 +98,8 @@ impl<'a, 'b> Shard<'a, 'b> {
             plan,
             options,
             jobs: options.jobs.max(1),
-            progress: Progress::start(queue.len() + finished.len(), finished.len()),
-            queue,
+            progress: Progress::start(pending.len() + finished.len(), finished.len()),
+            queue: queue.into(),
             trials: Trials::new(tracker.budget.left())?,
             since: BTreeMap::new(),
             estimate,
@@ -107,21 +110,37 @@ impl<'a, 'b> Shard<'a, 'b> {
 
     /// The time for the next open-ended hunt. The remaining units are all such hunts, and share the budget.
     fn hunt_time(&self) -> Duration {
-        self.trials.left() / (self.queue.len() + 1).div_ceil(self.jobs) as u32
+        // A comparison's new bug would not shorten a hunt that misses it.
+        let has_comparison = self.plan.units.iter().any(|it| it.compared.is_some());
+        let left = if has_comparison {
+            self.unreserved()
+        } else {
+            self.trials.left()
+        };
+        left / (self.queue.len() + 1).div_ceil(self.jobs) as u32
+    }
+
+    /// The time for further units. A new bug can be measured only while its build is there, so that takes precedence.
+    fn unreserved(&self) -> Duration {
+        let total = self.tracker.budget.total.filter(|_| self.tracker.has_new_bug);
+        self.trials
+            .left()
+            .saturating_sub(total.unwrap_or_default() / RESERVED_PART)
+    }
+
+    /// Whether another unit may start. A comparison runs alone, because it measures times.
+    fn has_room(&self) -> bool {
+        let mut places = self.since.keys().chain(self.queue.front());
+        let is_exclusive = places.any(|at| self.plan.units[*at].compared.is_some());
+        self.trials.running() < if is_exclusive { 1 } else { self.jobs }
     }
 
     fn fits(&self, unit: &Unit) -> bool {
         if unit.is_open_ended() {
             return self.hunt_time() >= HUNT_MIN;
         }
-        // A new bug can be measured only while its build is there, so that takes precedence over further units.
-        let reserved = self
-            .tracker
-            .budget
-            .total
-            .filter(|_| self.tracker.has_new_bug)
-            .unwrap_or_default();
-        self.estimate.of(unit) <= self.trials.left().saturating_sub(reserved / RESERVED_PART)
+        // The budget was checked for the comparisons, and a night without one would say little.
+        unit.compared.is_some() || self.estimate.of(unit) <= self.unreserved()
     }
 
     fn run(&mut self, registry: &Registry) -> Result<Interruption> {
@@ -136,10 +155,7 @@ impl<'a, 'b> Shard<'a, 'b> {
         // After an error, no unit starts, but the results of the running ones are stored.
         let mut failure = None;
         loop {
-            while self.trials.running() < self.jobs
-                && failure.is_none()
-                && self.trials.interrupted().is_none()
-            {
+            while self.has_room() && failure.is_none() && self.trials.interrupted().is_none() {
                 let Some(place) = self.queue.pop_front() else {
                     break;
                 };
@@ -147,9 +163,10 @@ impl<'a, 'b> Shard<'a, 'b> {
                     over_budget.push(self.plan.units[place].id.clone());
                     continue;
                 }
-                if let Some(file) = &self.plan.units[place].described_by
-                    && let Err(problem) = file.check()
-                {
+                let mut files = self.plan.units[self.plan.group(place)]
+                    .iter()
+                    .flat_map(|it| &it.described_by);
+                if let Err(problem) = files.try_for_each(PlannedFile::check) {
                     changed.push(problem);
                     continue;
                 }
@@ -193,19 +210,20 @@ impl<'a, 'b> Shard<'a, 'b> {
         let Some(claimed) = self.directory.claim(place)? else {
             return Ok(false);
         };
-        let known = self.directory.record(self.plan, unit)?;
-        if !is_pending(known.as_ref(), self.options) {
+        if self.pending(place)?.is_empty() {
             self.progress.skipped();
             return Ok(true);
         }
-        if self.adopt(unit, registry)? {
+        if unit.compared.is_none() && self.adopt(unit, registry)? {
             return Ok(true);
         }
         self.directory.check_room()?;
-        let trial = match unit.is_search {
-            true => self.tracker.hunt(unit, unit.seed, self.hunt_time())?,
-            false => self.tracker.trial(Options {
-                store: Some(self.directory.store(unit)),
+        let store = self.directory.store(unit);
+        let trial = match &unit.compared {
+            Some(compared) => self.comparison(place, compared, registry)?,
+            None if unit.is_search => self.tracker.hunt(unit, unit.seed, self.hunt_time())?,
+            None => self.tracker.trial(Options {
+                store: Some(store),
                 ..stored_options(&unit.arguments)?
             })?,
         };
@@ -217,6 +235,16 @@ impl<'a, 'b> Shard<'a, 'b> {
         self.trials.start(running, trial, Priority::Normal)?;
         self.since.insert(place, Instant::now());
         Ok(true)
+    }
+
+    /// The units that must still run, among those that are executed with the one at this position.
+    pub(super) fn pending(&self, place: usize) -> Result<Vec<&'a Unit>> {
+        let mut pending = Vec::new();
+        for unit in &self.plan.units[self.plan.group(place)] {
+            let known = self.directory.record(self.plan, unit)?;
+            pending.extend(is_pending(known.as_ref(), self.options).then_some(unit));
+        }
+        Ok(pending)
     }
 
     /// Stores the result of a run that outlived its campaign's process. A repetition might miss its finding.
@@ -262,6 +290,9 @@ impl<'a, 'b> Shard<'a, 'b> {
     fn keep(&mut self, ended: Running, child: &Finished, registry: &Registry) -> Result<()> {
         let plan = self.plan;
         let unit = &plan.units[ended.place];
+        if unit.compared.is_some() {
+            return self.keep_comparison(ended.place, &ended.started, child, registry);
+        }
         let jobs = if unit.is_open_ended() { 1 } else { self.jobs };
         let results = match unit.is_search {
             true => hunts::results(unit, child),
@@ -346,7 +377,7 @@ impl<'a, 'b> Shard<'a, 'b> {
     }
 
     /// Stores the record of a unit, which replaces that of an earlier harness error.
-    fn record(&self, unit: &Unit, mut record: Record) -> Result<Record> {
+    pub(super) fn record(&self, unit: &Unit, mut record: Record) -> Result<Record> {
         if let Some(before) = self.directory.record(self.plan, unit)? {
             record.replace(&before);
         }

@@ -17,18 +17,22 @@
 //! them runs once.
 
 use std::path::Path;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::input_file::{self, CONFIG_MIB_MAX};
 
+use super::comparisons;
+use super::unit::product_of;
 use crate::campaign::planning::hunts::Searches;
 use crate::campaign::storage::database::relative;
 use crate::catalog;
+use crate::compare::NightlyOptions;
 use crate::config;
 use crate::failure::{Failure, Result};
 use crate::options::Options;
 use crate::units::{Span, Timing};
-use splitbrain_runner::config::registry::Registry;
 
 /// The budget of a campaign that is planned for a system.
 const DEFAULT_BUDGET: Span = Span::seconds(30 * 60);
@@ -48,6 +52,9 @@ pub struct CampaignFile {
     /// What to run.
     #[serde(default)]
     pub matrix: Vec<Matrix>,
+    /// Comparisons of systems and their read modes.
+    #[serde(default)]
+    pub compare: Vec<NightlyOptions>,
     /// Hunts for unknown bugs.
     #[serde(default)]
     pub hunt: Vec<Searches>,
@@ -172,7 +179,8 @@ impl CampaignFile {
         let directory = path.parent().unwrap_or(Path::new(""));
         let of_matrices = file.matrix.iter_mut().flat_map(|matrix| &mut matrix.systems);
         let of_searches = file.hunt.iter_mut().flat_map(|searches| &mut searches.systems);
-        for system in of_matrices.chain(of_searches) {
+        let compared = file.compare.iter_mut().flat_map(|it| &mut it.systems);
+        for system in of_matrices.chain(of_searches).chain(compared) {
             if catalog::names_a_file(system) {
                 *system = directory.join(&*system).display().to_string();
             }
@@ -206,6 +214,45 @@ impl CampaignFile {
         )?)
     }
 
+    /// Opens the only subject, or plans a campaign that compares several systems, and hunts with the rest of its budget.
+    ///
+    /// # Errors
+    /// As [`Self::open`], and if the systems cannot be compared within the budget.
+    pub fn open_all(subjects: &[PathBuf], budget: Option<Span>, registry: &Registry) -> Result<Self> {
+        if let [subject] = subjects {
+            return Self::open(subject, budget, registry);
+        }
+        if let Some(other) = subjects.iter().find(|it| it.is_file() && !names_system(it)) {
+            return Err(Failure::Usage(format!(
+                "{} is not a system file; give one campaign file, or the systems to compare",
+                other.display()
+            )));
+        }
+        let systems = Vec::from_iter(subjects.iter().map(|it| it.to_string_lossy().into_owned()));
+        let product = |it: &String| Ok(product_of(registry.subject(it)?.0.name()).to_owned());
+        let names: Vec<String> = systems.iter().map(product).collect::<Result<_>>()?;
+        let distinct = systems
+            .iter()
+            .enumerate()
+            .filter(|(at, it)| !systems[..*at].contains(it));
+        let file = Self {
+            name: config::plain_name("campaign", names.join("-vs-"))?,
+            budget: Some(budget.unwrap_or(DEFAULT_BUDGET)),
+            thresholds: Thresholds::default(),
+            matrix: Vec::new(),
+            hunt: vec![Searches {
+                systems: distinct.map(|(_, it)| it.clone()).collect(),
+                ..Searches::default()
+            }],
+            compare: vec![NightlyOptions {
+                systems,
+                ..NightlyOptions::default()
+            }],
+        };
+        // An error must not create the campaign's directory.
+        comparisons::units(&file, 1, registry).map(|_| file)
+    }
+
     /// The text of the default campaign for a system, as a file in `directory`.
     ///
     /// # Errors
@@ -217,7 +264,7 @@ impl CampaignFile {
         registry: &Registry,
     ) -> Result<String> {
         let known = registry.system(system)?;
-        let name = known.name().split('@').next().unwrap_or_default();
+        let name = product_of(known.name());
         let path = match catalog::names_a_file(system) && !directory.as_os_str().is_empty() {
             true => {
                 let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned());

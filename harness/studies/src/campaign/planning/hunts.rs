@@ -3,15 +3,15 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use serde::Deserialize;
+use splitbrain_runner::config::registry::Registry;
+
 use super::file::CampaignFile;
 use super::plan::{Plan, Unit};
 use super::planned_file::PlannedFile;
-use serde::Deserialize;
-
 use crate::failure::{Failure, Result};
 use crate::hunt;
 use crate::units::{Span, Timing};
-use splitbrain_runner::config::registry::Registry;
 
 /// The budget of a hunt for a mutant, or in a campaign without a budget.
 const BUDGET: Span = Span::seconds(10 * 60);
@@ -95,16 +95,8 @@ pub(crate) fn is_of_all(unit: &Unit) -> bool {
     unit.is_search && unit.nemesis.is_empty() && unit.workload == ANY
 }
 
-/// The hunts of a campaign, the open-ended ones last. Their default seed is the date, because the corpus gains nothing from
-/// the same runs.
-pub(super) fn units(
-    file: &CampaignFile,
-    night: &str,
-    first_seed: Option<u64>,
-    registry: &Registry,
-) -> Result<Vec<Unit>> {
-    let date: String = night.chars().filter(char::is_ascii_digit).collect();
-    let seed = first_seed.or(date.parse().ok()).unwrap_or(1);
+/// The hunts of a campaign, the open-ended ones last.
+pub(super) fn units(file: &CampaignFile, seed: u64, registry: &Registry) -> Result<Vec<Unit>> {
     let mut units = Vec::new();
     for (number, searches) in (1..).zip(&file.hunt) {
         let rejected = |problem: &dyn Display| Failure::Usage(format!("in hunt {number}: {problem}"));
@@ -112,8 +104,7 @@ pub(super) fn units(
             return Err(rejected(&"it names no `systems`"));
         }
         for subject in &searches.systems {
-            let unit =
-                unit(searches, subject, seed, file.budget, registry).map_err(|failure| rejected(&failure))?;
+            let unit = unit(searches, subject, seed, file, registry).map_err(|failure| rejected(&failure))?;
             match file.budget {
                 Some(budget) if unit.is_open_ended() => check_budget(budget.0)?,
                 Some(budget) if unit.time_limit > budget => {
@@ -135,11 +126,19 @@ fn unit(
     searches: &Searches,
     subject: &str,
     seed: u64,
-    total: Option<Span>,
+    file: &CampaignFile,
     registry: &Registry,
 ) -> Result<Unit> {
     let (system, mutant) = registry.subject(subject)?;
-    let shared = total.filter(|_| searches.budget.is_none() && mutant.is_none());
+    // A compared mutant is a build of its system, whose violations are not expected.
+    let is_compared = file
+        .compare
+        .iter()
+        .any(|it| it.systems.iter().any(|it| it == subject));
+    let expected = mutant.filter(|_| !is_compared);
+    let shared = file
+        .budget
+        .filter(|_| searches.budget.is_none() && expected.is_none());
     let budget = searches.budget.or(shared).unwrap_or(BUDGET);
     hunt::check(&system, &searches.nemesis, budget, registry)?;
     let faults = registry.faults(hunt::named_faults(&searches.nemesis)?)?;
@@ -172,7 +171,7 @@ fn unit(
         cell: id.clone(),
         id,
         system: system.name().to_owned(),
-        mutant: mutant.map(|mutant| mutant.name.to_owned()),
+        mutant: expected.map(|mutant| mutant.name.to_owned()),
         read_modes: Vec::new(),
         workload: match searches.workloads.is_empty() {
             true => ANY.to_owned(),
@@ -190,6 +189,8 @@ fn unit(
         arguments,
         described_by,
         is_search: true,
+        is_optional: is_compared && shared.is_some(),
+        compared: None,
     })
 }
 

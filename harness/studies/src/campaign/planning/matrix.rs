@@ -217,6 +217,8 @@ fn unit(test: &Plan, options: &Options, described_by: Option<&PlannedFile>, seed
         arguments: with_seed(&shared(options)).iter().map(text).collect(),
         described_by: described_by.cloned(),
         is_search: false,
+        is_optional: false,
+        compared: None,
     }
 }
 

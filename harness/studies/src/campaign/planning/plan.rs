@@ -10,26 +10,27 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use splitbrain_reports::migrate;
+use splitbrain_runner::config::registry::Registry;
 
+use super::comparisons;
+use super::partition::Partition;
 use crate::campaign::planning::file::{CampaignFile, Thresholds};
 use crate::campaign::planning::hunts;
 use crate::campaign::planning::matrix;
-use crate::campaign::planning::planned_file::PlannedFile;
 use crate::catalog;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::rerun::quoted;
-use crate::units::{Span, Timing};
-use splitbrain_runner::config::registry::Registry;
+use crate::units::Span;
+
+pub use super::unit::Unit;
 
 /// The format name in the header.
 const FORMAT: &str = "splitbrain-plan";
 /// The version of the format.
-const VERSION: u32 = 2;
-/// The version of a plan without hunts. Version 2 adds only hunts.
+const VERSION: u32 = 3;
+/// The versions of plans without hunts and comparisons, and without comparisons. Later versions add only those.
 const VERSION_WITHOUT_HUNTS: u32 = 1;
-/// Hex digits in a unit ID. With 64 bits, collisions within a campaign are negligible.
-const ID_DIGITS: usize = 16;
+const VERSION_WITHOUT_COMPARISONS: u32 = 2;
 /// The maximum number of units. At ten seconds each, they would take one machine eleven days.
 pub(crate) const UNITS_MAX: usize = 100_000;
 
@@ -52,147 +53,6 @@ pub struct Header {
     pub budget: Option<Span>,
     /// The thresholds that the campaign must meet to pass.
     pub thresholds: Thresholds,
-}
-
-/// One planned run or hunt.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unit {
-    /// The hash of its arguments. It is stable across campaign runs.
-    pub id: String,
-    /// The hash of its arguments without the seed.
-    pub cell: String,
-    /// The system.
-    pub system: String,
-    /// The mutant, without the system's name.
-    pub mutant: Option<String>,
-    /// The read modes.
-    pub read_modes: Vec<String>,
-    /// The workload.
-    pub workload: String,
-    /// The fault types.
-    pub nemesis: Vec<String>,
-    /// The number of voting nodes.
-    pub nodes: u16,
-    /// The number of observers.
-    pub observers: u16,
-    /// When faults are injected.
-    pub(crate) timing: Timing,
-    /// The duration of the workload.
-    pub time_limit: Span,
-    /// The seed.
-    pub seed: u64,
-    /// The arguments of `splitbrain run`, except the store and the name.
-    pub arguments: Vec<String>,
-    /// The system file, if there is one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub described_by: Option<PlannedFile>,
-    /// Whether it is a hunt for unknown bugs. If so, the arguments are those of `splitbrain hunt`.
-    #[serde(default, skip_serializing_if = "is_false")]
-    pub is_search: bool,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-fn is_false(value: &bool) -> bool {
-    !value
-}
-
-impl Unit {
-    /// The ID for these `run` arguments.
-    pub(crate) fn id_of(arguments: impl IntoIterator<Item = String>) -> String {
-        let mut hash = Sha256::new();
-        for argument in arguments {
-            // Arguments contain no NUL, so this separator distinguishes ["ab", "c"] from ["a", "bc"].
-            hash.update(migrate::hashed_argument(&argument));
-            hash.update([0]);
-        }
-        let mut id = hex::encode(hash.finalize());
-        id.truncate(ID_DIGITS);
-        id
-    }
-
-    /// The system or mutant under test: `raft` or `raft/commit-older-term`.
-    #[must_use]
-    pub fn subject(&self) -> String {
-        match &self.mutant {
-            Some(mutant) => format!("{}/{mutant}", self.system),
-            None => self.system.clone(),
-        }
-    }
-
-    /// The system without its release, under which its bugs are tracked.
-    pub(crate) fn product(&self) -> &str {
-        self.system.split_once('@').map_or(&self.system, |(name, _)| name)
-    }
-
-    /// The subcommand that runs the unit.
-    pub(crate) fn verb(&self) -> &'static str {
-        match self.is_search {
-            true => "hunt",
-            false => "run",
-        }
-    }
-
-    /// The complete command line, quoted for a shell.
-    pub(crate) fn command(&self) -> String {
-        let words: Vec<String> = self.arguments.iter().map(|word| quoted(word)).collect();
-        format!("splitbrain {} {}", self.verb(), words.join(" "))
-    }
-
-    /// The test conditions on one line: `partition+kill targeted, 5 nodes, register, 30s`. Includes the read modes and
-    /// the model if they are not the defaults: `lease as legal`.
-    #[must_use]
-    pub fn conditions(&self) -> String {
-        let mut parts = vec![self.faults(), self.cluster(), self.workload.clone()];
-        let modes = self.argument("read-mode").map(|modes| modes.replace(',', "+"));
-        match (modes, self.claim()) {
-            (None, None) => {}
-            (Some(modes), None) => parts.push(modes),
-            (None, Some(claim)) => parts.push(format!("as {claim}")),
-            (Some(modes), Some(claim)) => parts.push(format!("{modes} as {claim}")),
-        }
-        parts.push(self.time_limit.to_string());
-        parts.join(", ")
-    }
-
-    /// The model that all read modes are checked against, if it overrides their own claims.
-    #[must_use]
-    pub fn claim(&self) -> Option<&str> {
-        self.argument("consistency")
-    }
-
-    pub(super) fn argument(&self, name: &str) -> Option<&str> {
-        let mut arguments = self.arguments.iter();
-        arguments.find_map(|argument| argument.strip_prefix("--")?.strip_prefix(name)?.strip_prefix('='))
-    }
-
-    /// Its faults and their timing: `partition+kill targeted`.
-    #[must_use]
-    pub fn faults(&self) -> String {
-        let kinds = self.nemesis.join("+");
-        let faults = match (kinds.is_empty(), self.is_search) {
-            (true, true) => "search".to_owned(),
-            (false, true) => format!("search: {kinds}"),
-            (true, false) => "no faults".to_owned(),
-            (false, false) => kinds,
-        };
-        match self.timing {
-            Timing::Scheduled => faults,
-            Timing::Targeted => format!("{faults} targeted"),
-        }
-    }
-
-    /// Its cluster: `5 nodes and 1 observer`.
-    #[must_use]
-    pub fn cluster(&self) -> String {
-        if self.nodes == 0 {
-            return "small clusters".to_owned();
-        }
-        let voters = output::plural(self.nodes.into(), "node");
-        match self.observers {
-            0 => voters,
-            observers => format!("{voters} and {}", output::plural(observers.into(), "observer")),
-        }
-    }
 }
 
 /// A validated plan.
@@ -218,14 +78,21 @@ impl Plan {
     ) -> Result<Self> {
         check_night(night)?;
         check_size(file, first_seed)?;
-        let mut units = Vec::new();
+        // A hunt's corpus and a comparison's evidence gain nothing from the same runs.
+        let date: String = night.chars().filter(char::is_ascii_digit).collect();
+        let seed = first_seed.or(date.parse().ok()).unwrap_or(1);
+        let mut units = Vec::from_iter(
+            comparisons::units(file, seed, registry)?
+                .into_iter()
+                .map(|unit| (0, unit)),
+        );
         for (number, matrix) in (1..).zip(&file.matrix) {
             let of_matrix = matrix::units(matrix, first_seed, registry)
                 .map_err(|failure| Failure::Usage(format!("in matrix {number}: {failure}")))?;
             units.extend(of_matrix);
         }
         // Hunts run last and use the remaining time.
-        let hunt_units = hunts::units(file, night, first_seed, registry)?;
+        let hunt_units = hunts::units(file, seed, registry)?;
         units.extend(hunt_units.into_iter().map(|unit| (usize::MAX, unit)));
         disambiguate_system_names(&mut units)?;
         let mut seen = BTreeSet::new();
@@ -233,7 +100,7 @@ impl Plan {
         units.retain(|(_, unit)| seen.insert(unit.id.clone()));
         if units.is_empty() {
             return Err(Failure::Usage(format!(
-                "the campaign {} has no units; it needs a [[matrix]] or a [[hunt]] with `systems`",
+                "the campaign {} has no units; it needs a [[matrix]], a [[compare]] or a [[hunt]] with `systems`",
                 file.name
             )));
         }
@@ -247,9 +114,10 @@ impl Plan {
         units.sort_by_key(|(repeat, _)| *repeat);
         let header = Header {
             format: FORMAT.to_owned(),
-            version: match file.hunt.is_empty() {
-                true => VERSION_WITHOUT_HUNTS,
-                false => VERSION,
+            version: match (file.compare.is_empty(), file.hunt.is_empty()) {
+                (true, true) => VERSION_WITHOUT_HUNTS,
+                (true, false) => VERSION_WITHOUT_COMPARISONS,
+                (false, _) => VERSION,
             },
             hash: String::new(),
             campaign: file.name.clone(),
@@ -264,6 +132,19 @@ impl Plan {
         };
         plan.header.hash = plan.content_hash();
         Ok(plan)
+    }
+
+    /// The units that are executed together with the one at this position: those of its comparison, or itself.
+    pub(crate) fn group(&self, place: usize) -> std::ops::Range<usize> {
+        match &self.units[place].compared {
+            Some(it) => place - it.position..place - it.position + it.options.systems.len(),
+            None => place..place + 1,
+        }
+    }
+
+    /// Whether the unit at this position belongs to a shard.
+    pub(crate) fn is_in_shard(&self, place: usize, partition: Partition) -> bool {
+        partition.has(self.group(place).start)
     }
 
     /// The file's text.
@@ -513,7 +394,7 @@ mod tests {
                 .unwrap_err()
                 .contains("line 25")
         );
-        let newer = text.replacen("\"version\":1", "\"version\":3", 1);
+        let newer = text.replacen("\"version\":1", "\"version\":4", 1);
         assert!(Plan::parse(&newer).unwrap_err().contains("upgrade Splitbrain"));
         for other in ["", "{}", "hello", "{\"format\":\"x\",\"version\":1}"] {
             assert!(

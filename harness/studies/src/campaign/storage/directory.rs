@@ -132,7 +132,10 @@ impl CampaignDirectory {
         let absolute =
             absolute.map_err(|error| Failure::host(format!("{}: {error}", self.path.display())))?;
         let parent = absolute.parent().unwrap_or(&absolute);
-        Ok(hunt::memory(parent, &unit.subject()))
+        let subject = unit
+            .argument("mutant")
+            .map_or_else(|| unit.subject(), str::to_owned);
+        Ok(hunt::memory(parent, &subject))
     }
 
     /// The store of a unit's run.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use splitbrain_reports::assessment::Limit;
+use splitbrain_reports::comparison::Comparison;
 use splitbrain_reports::migrate;
 
 use crate::bugs::{Checks, Faults, Occurrence, Replay, Symptom};
@@ -46,6 +47,13 @@ pub(crate) enum Event {
     Runs {
         unit: String,
         runs: Vec<RunSummary>,
+    },
+    /// The results of a comparison, without its examples.
+    Compared {
+        series: String,
+        /// Relative to the directory of the nightly run.
+        directory: Option<PathBuf>,
+        comparison: Box<Comparison>,
     },
     Clean(CleanRuns),
     Found(Found),

@@ -83,9 +83,7 @@ impl Night {
     /// The shard that one machine runs, as a separate campaign run.
     #[must_use]
     pub fn part(mut self, partition: Partition) -> Self {
-        let mut indexes = 0..;
-        let mut has = move || indexes.next().is_some_and(|index| partition.has(index));
-        let kept: Vec<bool> = self.records.iter().map(|_| has()).collect();
+        let kept = Vec::from_iter((0..self.records.len()).map(|at| self.plan.is_in_shard(at, partition)));
         let mut keep = kept.iter();
         self.plan.units.retain(|_| *keep.next().unwrap_or(&false));
         let mut keep = kept.iter();
@@ -101,11 +99,17 @@ impl Night {
             .zip(self.records.iter().map(Option::as_ref))
     }
 
+    /// The same without the optional hunts for which no time was left.
+    fn counted(&self) -> impl Iterator<Item = (&Unit, Option<&Record>)> {
+        self.units()
+            .filter(|(unit, record)| !unit.is_optional || record.is_some())
+    }
+
     /// The outcomes of all units.
     #[must_use]
     pub fn tally(&self) -> Tally {
         let mut tally = Tally::default();
-        self.units().for_each(|(_, record)| tally.count(record));
+        self.counted().for_each(|(_, record)| tally.count(record));
         tally
     }
 
@@ -114,7 +118,7 @@ impl Night {
     #[must_use]
     pub fn clean(&self) -> Tally {
         let mut tally = Tally::default();
-        let clean = self.units().filter(|(unit, _)| unit.mutant.is_none());
+        let clean = self.counted().filter(|(unit, _)| unit.mutant.is_none());
         clean.for_each(|(_, record)| tally.count(record));
         tally
     }
@@ -123,7 +127,7 @@ impl Night {
     #[must_use]
     pub fn subjects(&self) -> Vec<Subject> {
         let mut subjects: Vec<Subject> = Vec::new();
-        for (unit, record) in self.units() {
+        for (unit, record) in self.counted() {
             let name = unit.subject();
             let at = subjects
                 .iter()
@@ -164,7 +168,7 @@ impl Night {
     pub(crate) fn doubts(&self) -> Vec<String> {
         let (tally, thresholds) = (self.tally(), self.plan.header.thresholds);
         let mut doubts = Vec::new();
-        if tally.units == 0 {
+        if self.plan.units.is_empty() {
             // For example, the plan has more shards than units.
             doubts.push("this shard contains no units of the plan, so nothing was run".to_owned());
         }

@@ -256,7 +256,7 @@ fn keep_evidence(bug: &mut Bug, night: &str, seen: &Observation<'_>) {
         bug.investigations += 1;
         // The repetitions of a planned test measure its failure rate too.
         let is_same_test =
-            |test: &&_| seen.unit.is_some_and(|it| !it.is_search) && found.reproducer.has_test_of(test);
+            |test: &&_| seen.unit.is_some_and(Unit::is_run) && found.reproducer.has_test_of(test);
         if let Some(test) = it.reproducers.iter().find(is_same_test) {
             bug.evidence.planned_rate.failed += test.rate.failed;
             bug.evidence.planned_rate.runs += test.rate.runs;

@@ -237,7 +237,7 @@ impl Ledger {
             for (checks, count) in runs {
                 self.history.add(id, &build, (checks, *count));
                 for bug in self.bugs.iter_mut().filter(|it| it.system == unit.product()) {
-                    bug.add_clean_runs((checks, *count), unit.is_search, (id, &build));
+                    bug.add_clean_runs((checks, *count), !unit.is_run(), (id, &build));
                 }
             }
         }

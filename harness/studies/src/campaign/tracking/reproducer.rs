@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use splitbrain_reports::assessment::{ClosedBy, Gap};
 use splitbrain_reports::migrate;
 use splitbrain_reports::results::RunResults;
+use splitbrain_runner::config::registry::Registry;
 
 use crate::assess::names::FAULTS_REACHED_SYSTEM;
 use crate::bugs::FailureRate;
@@ -20,7 +21,6 @@ use crate::rerun;
 use crate::shrink::Setup;
 use crate::store::RunDirectory;
 use crate::units::Span;
-use splitbrain_runner::config::registry::Registry;
 
 /// What a run takes beyond its load, roughly.
 const OVERHEAD: Duration = Duration::from_secs(3);

@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, FindingKind};
+use splitbrain_reports::results::Claim;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
 
 use crate::blame::is_of_updates;
 use crate::campaign::planning::plan::sha256;
 use crate::campaign::storage::record::UnitFinding;
 use crate::workload::ops::OWN_RULE;
-use splitbrain_reports::results::Claim;
 
 /// Hex digits in a signature ID.
 const ID_DIGITS: usize = 12;

@@ -195,7 +195,7 @@ fn could_detect(unit: &Unit, record: &Record, signature: &Signature) -> bool {
     };
     let was_tested =
         || match signature.is_of_updates() || signature.is_of_cluster() || signature.is_system_error() {
-            _ if hunts::is_of_all(unit) => record.verdict == RunVerdict::Pass,
+            _ if hunts::is_of_all(unit) || unit.compared.is_some() => record.verdict == RunVerdict::Pass,
             true => decided.clone().next().is_some(),
             false => signature.read_mode.split(JOINT).all(is_decided),
         };
@@ -287,7 +287,7 @@ mod tests {
             let records = plan.units.iter().map(|unit| {
                 let shape = clean(unit).then(|| shapes.next()).flatten()?;
                 let mut record = synthetic::record(&plan, unit, RunVerdict::Violation, "a");
-                record.signatures[0].shape = Some(shape.to_owned());
+                record.findings[0].shape = Some(shape.to_owned());
                 Some(record)
             });
             let records = records.collect();
@@ -347,7 +347,7 @@ mod tests {
                 };
                 let mut record = synthetic::record(&plan, unit, RunVerdict::Violation, shape);
                 let clean = if unit.mutant.is_some() { "0" } else { "9" };
-                record.signatures[0].id = format!("{clean}-{shape}");
+                record.findings[0].id = format!("{clean}-{shape}");
                 Some(record)
             });
             let records = records.collect();

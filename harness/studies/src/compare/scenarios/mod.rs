@@ -19,20 +19,20 @@ pub(super) use plan::Subject;
 use std::collections::BTreeMap;
 use std::fs;
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
 use splitbrain_nemesis::host_feature::HostFeature;
 use splitbrain_nemesis::sandbox;
 use splitbrain_reports::comparison::{self as report, Cell, Row};
+use splitbrain_runner::config::registry::Registry;
 
 use self::plan::Group;
 use super::child_run::{Assessments, ChildRun};
 use super::plan::PlannedRun;
-
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::ComparisonDirectory;
 use crate::trials::{self, Batches};
-use splitbrain_runner::config::registry::Registry;
 
 /// The directory of the schedules, in that of the comparison.
 const SCHEDULES: &str = "scenarios";
@@ -113,10 +113,7 @@ impl Selection {
         for subject in subjects.iter().filter(|_| !self.scenarios.is_empty()) {
             for job in self.plan(subject, directory, &mut columns, registry)? {
                 let scenario = columns[job.column].scenario;
-                let key = (
-                    (scenario != Scenario::ReadCost, !scenario.is_measurement()),
-                    concurrency(subject),
-                );
+                let key = batch_of(scenario, subject);
                 batches.entry(key).or_default().push(job);
             }
         }
@@ -257,6 +254,36 @@ pub(super) fn matrix(rows: &[Row], has_faults: bool, columns: Vec<Column>) -> Ve
         .into_iter()
         .chain(columns.into_iter().map(of_column))
         .collect()
+}
+
+/// The batch of a run, with the number of its runs that execute at a time.
+fn batch_of(scenario: Scenario, subject: &Subject<'_>) -> ((bool, bool), usize) {
+    (
+        (scenario != Scenario::ReadCost, !scenario.is_measurement()),
+        concurrency(subject),
+    )
+}
+
+/// About how long these scenarios take without repetitions.
+pub(super) fn duration(scenarios: &[Scenario], subjects: &[Subject<'_>]) -> Result<Duration> {
+    let mut batches = BTreeMap::<_, Vec<Duration>>::new();
+    for subject in subjects {
+        for scenario in scenarios {
+            for group in subject.groups(*scenario) {
+                if subject.unsupported_reason(*scenario, &group)?.is_none() {
+                    let time = subject.start_up + subject.load_time(*scenario, &group)?;
+                    batches
+                        .entry(batch_of(*scenario, subject))
+                        .or_default()
+                        .push(time);
+                }
+            }
+        }
+    }
+    let of_batch = |((_, jobs), times): ((_, usize), Vec<Duration>)| {
+        times.iter().sum::<Duration>() / jobs.min(times.len()) as u32
+    };
+    Ok(batches.into_iter().map(of_batch).sum())
 }
 
 /// How many clusters run at a time. Bundled nodes need about half a core at these rates, but a real server may need a core to start.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_nemesis::node::Node;
+use splitbrain_runner::config::registry::Registry;
 use splitbrain_systems::{Asked, Clocks, OfferedMode};
 
 use super::definition::{Scenario, Script};
@@ -19,7 +20,6 @@ use crate::store::RunDirectory;
 use crate::time_scale::{Failover, TimeScale};
 use crate::units::{Concurrency, Span};
 use crate::workload::Weights;
-use splitbrain_runner::config::registry::Registry;
 
 /// Requests per second for each read mode, and their bounds in total. A system's own limit applies too.
 const RATE_PER_MODE: f64 = 100.0;
@@ -50,6 +50,8 @@ const PARTITION_FAILOVERS: u32 = 3;
 const PARTITION_MIN: Duration = Duration::from_secs(6);
 /// One run measures its read modes in turn, so several runs finish sooner.
 const COST_MODES_MAX: usize = 3;
+/// About how long the cost of one read mode is measured.
+const COST_TIME: Duration = Duration::from_secs(2);
 /// The load before the cost of reads is measured.
 const WARM_UP: Span = Span::seconds(1);
 
@@ -229,6 +231,7 @@ impl Subject<'_> {
                 Span::millis(schedule.end_ms())
             }),
             seed: Some(test.seed),
+            build: test.options.build.clone(),
             name: Some(name),
             store: Some(test.store.clone()),
             writes_avoid_faults: Some(true),
@@ -241,6 +244,17 @@ impl Subject<'_> {
             test: config::configure(options, registry)?,
             ..self.base.clone()
         })
+    }
+
+    /// About how long the load of a run lasts.
+    pub(super) fn load_time(&self, scenario: Scenario, group: &Group) -> Result<Duration> {
+        if scenario == Scenario::ReadCost {
+            return Ok(WARM_UP.0 + COST_TIME * group.len() as u32);
+        }
+        let script = self.script(group[0].asked == Asked::Observers, RATE_MIN)?;
+        let schedule = scenario.schedule(&script);
+        let waits = schedule.events.iter().filter(|it| it.until.is_some()).count() as u64;
+        Ok(Duration::from_millis(schedule.end_ms() + waits * script.gap_ms))
     }
 
     fn script(&self, on_observers: bool, rate: f64) -> Result<Script> {

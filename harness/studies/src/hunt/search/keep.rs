@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::MissedWrites;
 use splitbrain_reports::results::RunResults;
+use splitbrain_runner::config::registry::Registry;
 
 use super::Search;
 use crate::bugs::{Faults, Identity, Occurrence, single_build};
@@ -22,7 +23,6 @@ use crate::shrink::target::Target;
 use crate::store::{new_entry, point_latest};
 use crate::trials::retention::{move_run, update_paths};
 use crate::utc::Utc;
-use splitbrain_runner::config::registry::Registry;
 
 /// The most runs that `--keep-going` keeps.
 const FINDINGS_MAX: usize = 50;

@@ -39,7 +39,7 @@ impl Search<'_> {
         };
         let takes =
             Duration::from_millis(self.generator.shortest_ms() + times.start_ms) / speed + BEYOND_LOAD;
-        if takes > self.trials.left() && stalled.is_none() {
+        if takes > self.load_time_left() && stalled.is_none() {
             if self.first.is_some() {
                 return Ok(false);
             }
@@ -50,8 +50,7 @@ impl Search<'_> {
         }
         // In the system's time, like all times of a trial.
         let left = self
-            .trials
-            .left()
+            .load_time_left()
             .saturating_sub(BEYOND_LOAD)
             .saturating_mul(speed);
         let probe = stalled.or_else(|| {

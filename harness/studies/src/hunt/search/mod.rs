@@ -56,6 +56,9 @@ const REFUSED_MAX: u32 = 5;
 /// How long the search for a violation continues after a node of a bundled system has crashed.
 const AFTER_CRASH: Duration = Duration::from_secs(15);
 
+/// How long the last runs may take beyond the budget, unless their cluster recovers more slowly than any before.
+const OVERTIME: Duration = Duration::from_secs(8);
+
 /// Why a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
@@ -157,6 +160,8 @@ pub(super) struct Search<'a> {
     /// The last run that ended without the evidence for a pass.
     pub(super) incomplete: Option<PathBuf>,
     budget: Duration,
+    /// The longest time that a complete run took besides its load.
+    beyond_load: Duration,
     record: Record,
 }
 
@@ -242,6 +247,7 @@ impl<'a> Search<'a> {
             effort: Effort::default(),
             needs_faults,
             budget: options.budget.0,
+            beyond_load: Duration::ZERO,
             record: Record {
                 splitbrain: env!("CARGO_PKG_VERSION").to_owned(),
                 seed,
@@ -380,10 +386,18 @@ impl<'a> Search<'a> {
     fn end_on_time(&self) -> Result<()> {
         let has_finished_run = self.started > self.trials.running() as u64;
         let file = RunDirectory::end_of_load(&self.directory.join(TRIED));
-        if has_finished_run && self.trials.left().is_zero() && !self.stalls.is_running() && !file.exists() {
+        if has_finished_run && self.load_time_left().is_zero() && !self.stalls.is_running() && !file.exists()
+        {
             RunDirectory::write(&file, b"")?;
         }
         Ok(())
+    }
+
+    /// How long runs may still have load, so that they recover and are checked in time.
+    fn load_time_left(&self) -> Duration {
+        self.trials
+            .left()
+            .saturating_sub(self.beyond_load.saturating_sub(OVERTIME))
     }
 
     fn allow_full_load(&self) {

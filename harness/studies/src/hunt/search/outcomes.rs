@@ -3,22 +3,18 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::events::FileEvent;
 use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, NemesisEvent, RunResults, RunVerdict};
+use splitbrain_runner::{history::read_nemesis, logs};
 
 use super::{REFUSED_MAX, Search, TRIED, has_seed};
 use crate::assess::names::{FAILOVER, LOAD_COMPLETED};
 use crate::bugs::Checks;
+use crate::config::plan::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
-use crate::trials::capacity::children_cpu_seconds;
-use crate::trials::retention::{prune, remove, results_in, runs_in};
-use crate::trials::stalls::has_worked;
-use crate::trials::{Finished, Stored};
-
-use crate::config::plan::Plan;
 use crate::hunt::crash_points::Outcome;
 use crate::hunt::effort::has_served;
 use crate::hunt::events::observations;
@@ -32,7 +28,10 @@ use crate::output;
 use crate::shrink::is_lost_service;
 use crate::store::RunDirectory;
 use crate::trials::RunSummary;
-use splitbrain_runner::{history::read_nemesis, logs};
+use crate::trials::capacity::children_cpu_seconds;
+use crate::trials::retention::{prune, remove, results_in, runs_in};
+use crate::trials::stalls::has_worked;
+use crate::trials::{Finished, Stored};
 
 /// How many runs with different errors are kept.
 const FAILED_MAX: usize = 5;
@@ -134,6 +133,10 @@ impl Search<'_> {
         }
         let has_lost_service = results.assessment.findings.iter().any(is_lost_service);
         let is_effective = is_complete && is_checked && !has_lost_service;
+        if is_effective && stored.faster_run.is_none() {
+            let load = Duration::try_from_secs_f64(results.load_seconds).unwrap_or_default() / speed;
+            self.beyond_load = self.beyond_load.max(child.duration.saturating_sub(load));
+        }
         let is_whole = results.assessment.gaps.iter().all(|it| it.name != LOAD_COMPLETED);
         self.observed
             .shortened

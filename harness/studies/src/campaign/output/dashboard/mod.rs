@@ -93,7 +93,8 @@ impl Summary {
 /// If the directory cannot be read, or the page cannot be written.
 pub fn of_folder(directory: &CampaignDirectory, partition: Partition) -> Result<PathBuf> {
     let night = Night::of_folder(directory)?;
-    let is_of_others = |(place, record): (usize, &Option<_>)| record.is_some() && !partition.has(place);
+    let is_of_others =
+        |(place, record): (usize, &Option<_>)| record.is_some() && !night.plan.is_in_shard(place, partition);
     let is_shared = night.records.iter().enumerate().any(is_of_others);
     let partition = if is_shared { Partition::WHOLE } else { partition };
     let night = night.part(partition);
@@ -269,6 +270,11 @@ impl Contents<'_> {
         gate.title = self.report.title();
         dashboard.gate = Some(gate);
         dashboard.builds = self.report.build_lines();
+        dashboard.comparisons = self.report.activity.trends();
+        dashboard
+            .comparisons
+            .iter_mut()
+            .for_each(|it| it.make_relative(directory));
         dashboard.system_error = self.report.system_error();
         // A campaign of many systems has too many for the top of the page.
         dashboard.limits = match self.report.limits.len() {
@@ -314,7 +320,7 @@ impl Contents<'_> {
                 verdict: RunVerdict::Unknown,
                 units: Vec::new(),
             },
-            false => units::night(night, &names[at], self.places),
+            false => units::night(night, &names[at], self.places, &self.report.activity),
         };
         let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {

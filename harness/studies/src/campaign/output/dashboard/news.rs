@@ -37,8 +37,15 @@ pub(super) fn reason(report: &Report) -> String {
             (0, _) => "All runs tested mutants, so there is no result for a clean system.".to_owned(),
             (_, 0) => "No result: no run of a clean system has a verdict.".to_owned(),
             (units, passed) => format!(
-                "No violation: {passed} of {} of clean systems passed.",
-                plural(units, "run")
+                "No violation: {passed} of {} passed.",
+                plural(
+                    units,
+                    if night.plan.units.iter().all(|it| it.is_run()) {
+                        "run"
+                    } else {
+                        "planned test"
+                    }
+                )
             ),
         });
     }

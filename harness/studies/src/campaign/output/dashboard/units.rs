@@ -6,10 +6,12 @@ use std::path::{Component, Path, PathBuf};
 use splitbrain_reports::campaign::{self as shown, Kept, State};
 use splitbrain_reports::results::{ClaimVerdict, JOINT, RunVerdict};
 
+use crate::campaign::output::report::Activity;
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::TargetNames;
+use crate::trials::RunSummary;
 
 /// The directories that may contain the runs of each campaign run, relative to the dashboard's directory.
 pub(super) struct Places {
@@ -30,8 +32,7 @@ impl Places {
     }
 
     /// A run's directory, relative to the dashboard's directory, and which of its files were retained.
-    fn find(&self, night: &str, record: &Record) -> Option<(PathBuf, Kept)> {
-        let run = Path::new(record.run.as_deref()?);
+    fn find(&self, night: &str, run: &Path) -> Option<(PathBuf, Kept)> {
         // A run must be inside its campaign directory, regardless of the path in its record.
         if !run.components().all(|part| matches!(part, Component::Normal(_))) {
             return None;
@@ -57,26 +58,72 @@ impl Places {
 
     /// The command that reproduces a run, and which of its files were retained.
     fn reproduction(&self, night: &str, record: &Record) -> (String, Kept) {
-        match self.find(night, record) {
-            Some((path, kept)) => {
-                let path = path.display().to_string();
-                (crate::rerun::repro(&path), kept)
-            }
-            None => (record.command(), Kept::Nothing),
-        }
+        let stored = self.stored(night, record.run.as_deref().map(Path::new));
+        stored.unwrap_or_else(|| (record.command(), Kept::Nothing))
+    }
+
+    /// The same for a run in this directory, if it still exists.
+    fn stored(&self, night: &str, run: Option<&Path>) -> Option<(String, Kept)> {
+        let (path, kept) = self.find(night, run?)?;
+        Some((crate::rerun::repro(&path.display().to_string()), kept))
     }
 }
 
 /// Converts a campaign run for the dashboard.
-pub(super) fn night(night: &Night, names: &TargetNames, places: &Places) -> shown::Night {
+pub(super) fn night(
+    night: &Night,
+    names: &TargetNames,
+    places: &Places,
+    activity: &Activity,
+) -> shown::Night {
     let name = &night.plan.header.night;
     shown::Night {
         name: name.clone(),
         verdict: night.verdict(),
         units: night
             .units()
-            .map(|(each, record)| unit(name, each, record, names, places))
+            .filter(|(each, record)| !each.is_optional || record.is_some())
+            .map(|(each, record)| {
+                let mut shown = unit(name, each, record, names, places);
+                let runs = activity.runs(name, &each.id).iter();
+                shown.runs = runs
+                    .map(|it| run(&shown, it, places.stored(name, it.run.as_deref())))
+                    .collect();
+                shown
+            })
             .collect(),
+    }
+}
+
+/// One run of a hunt or a comparison.
+fn run(unit: &shown::Unit, run: &RunSummary, stored: Option<(String, Kept)>) -> shown::Unit {
+    let (command, kept) = stored.unwrap_or_else(no_example);
+    let faults = Vec::from_iter(run.faults.iter().map(String::as_str)).join("+");
+    let state = run.verdict.into();
+    shown::Unit {
+        id: unit.id.clone(),
+        subject: unit.subject.clone(),
+        planted: unit.planted,
+        workload: run.workload.clone(),
+        faults: if faults.is_empty() {
+            shown::NO_FAULTS.to_owned()
+        } else {
+            faults
+        },
+        shape: format!("{}, {}", crate::output::plural(run.nodes, "node"), run.test),
+        seed: run.seed,
+        state,
+        modes: run.read_modes.iter().map(|it| (it.clone(), state)).collect(),
+        stale_reads: BTreeMap::new(),
+        reason: run.reason.clone(),
+        detected_ms: None,
+        check_ms: Some(run.check_ms),
+        wall_ms: run.wall_ms,
+        failures: Vec::new(),
+        command,
+        kept,
+        is_hunt: false,
+        runs: Vec::new(),
     }
 }
 
@@ -108,6 +155,14 @@ fn unit(
         seed: unit.seed,
         state: record.map_or(State::NotRun, |record| record.verdict.into()),
         modes: unit.read_modes.iter().map(mode).collect(),
+        stale_reads: (record
+            .iter()
+            .flat_map(|it| &it.claims)
+            .filter(|it| it.stale_reads > 0))
+        .map(|it| (mode(&it.read_mode).0, it.stale_reads))
+        .collect(),
+        is_hunt: unit.is_search,
+        runs: Vec::new(),
         reason: record.map_or_else(String::new, |record| record.reason.clone()),
         detected_ms: record.and_then(|record| record.detected_ms),
         check_ms: record
@@ -188,6 +243,7 @@ mod tests {
         let plan = synthetic::plan("2026-01-31", 2);
         let mut record = synthetic::record(&plan, &plan.units[0], verdict, "a");
         let to_claim = |(mode, verdict): &(&str, ClaimVerdict)| Judged {
+            stale_reads: 0,
             read_mode: (*mode).to_owned(),
             claim: "linearizable".to_owned(),
             verdict: *verdict,

@@ -92,6 +92,13 @@ fn bugs(report: &Report) -> Rows {
     report.current_bugs().map(row).collect()
 }
 
+fn changes(report: &Report) -> Rows {
+    let changes = report.activity.trends().into_iter().flat_map(|it| it.changes());
+    changes
+        .map(|it| format!("| {} | {} |", it.kind, cell(&it.sentence)))
+        .collect()
+}
+
 fn tallies(night: &Night) -> Rows {
     let subjects = night.subjects().into_iter().map(|subject| {
         let suffix = if subject.planted { " (mutant)" } else { "" };
@@ -159,6 +166,7 @@ fn tables(report: &Report) -> Vec<(&'static str, &'static str, Rows)> {
             "| state | ID | bug | evidence | commands |\n|---|---|---|---|---|",
             bugs(report),
         ),
+        ("Changes", "| of | change |\n|---|---|", changes(report)),
         (
             "Runs",
             "| system | units | pass | violation | unknown | error | not run |\n|---|--:|--:|--:|--:|--:|--:|",

@@ -1,5 +1,6 @@
 //! The report of a nightly run for a terminal.
 
+use splitbrain_reports::comparison::{Trend, findings};
 use splitbrain_reports::results::RunVerdict;
 
 use super::{other_signatures, reproduction, title};
@@ -8,6 +9,7 @@ use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::{Subject, Tally};
 use crate::campaign::tracking::signature_history::Sighting;
+use crate::compare::matrix_text;
 use crate::output::{self, Table, wrap};
 
 /// How many runs without a verdict are listed.
@@ -23,6 +25,7 @@ impl Report {
         let (findings, night) = (&self.findings, &self.findings.night);
         let all = night.tally();
         let unit = match night.plan.units.iter().filter(|it| it.is_search).count() {
+            _ if night.plan.units.iter().any(|it| it.compared.is_some()) => "unit",
             0 => "run",
             hunts if hunts == night.plan.units.len() => "hunt",
             _ => "unit",
@@ -41,10 +44,21 @@ impl Report {
                 .map(|line| output::paragraph(&format!("build of {line}"), 0, width)),
         );
         text += &format!("\n{}", bugs(self, width));
+        text.extend(
+            self.activity
+                .trends()
+                .iter()
+                .map(|trend| comparison(trend, width)),
+        );
+        let count = if night.plan.units.iter().all(Unit::is_run) {
+            "runs"
+        } else {
+            "units"
+        };
         let (mutants, clean): (Vec<_>, Vec<_>) =
             night.subjects().into_iter().partition(|subject| subject.planted);
         let tables = [
-            (clean, ["system", "runs", "pass", "violation"]),
+            (clean, ["system", count, "pass", "violation"]),
             (mutants, MUTANTS),
         ];
         let tables = tables.into_iter().filter(|(subjects, _)| !subjects.is_empty());
@@ -113,6 +127,25 @@ fn bugs(report: &Report, width: usize) -> String {
     text
 }
 
+/// The accumulated matrix of a comparison, and what has changed.
+fn comparison(trend: &Trend, width: usize) -> String {
+    let accumulated = trend.accumulated();
+    let mut text = output::paragraph(&trend.title(), 0, width) + &matrix_text(&accumulated, width) + "\n";
+    text.extend(
+        findings(&accumulated)
+            .iter()
+            .map(|it| output::paragraph(it, 0, width)),
+    );
+    text += &format!("\n{}", output::paragraph(&trend.headline(), 0, width));
+    text.extend(
+        trend
+            .changes()
+            .iter()
+            .map(|it| output::paragraph(&format!("- {}", it.sentence), 0, width)),
+    );
+    text + "\n"
+}
+
 /// Why runs have no verdict. A mutant may prevent its cluster from working, so only its harness errors are listed.
 fn without_verdict(report: &Report, width: usize) -> String {
     let mut text = String::new();
@@ -127,7 +160,7 @@ fn without_verdict(report: &Report, width: usize) -> String {
             RunVerdict::Unknown if unit.mutant.is_none() => "?",
             RunVerdict::Pass if unit.mutant.is_none() && !record.warnings.is_empty() => "!",
             // The table does not show how much a hunt has tested.
-            RunVerdict::Pass if unit.mutant.is_none() && unit.is_search => "✓",
+            RunVerdict::Pass if unit.mutant.is_none() && !unit.is_run() => "✓",
             _ => continue,
         };
         if listed >= WITHOUT_VERDICT_MAX && record.findings.is_empty() {

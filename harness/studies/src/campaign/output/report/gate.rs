@@ -235,7 +235,8 @@ impl Report {
         let unknown = clean.unknown + self.incomplete_units.len() as u64;
         let (finished, conclusive) = (clean.finished(), clean.finished() - unknown);
         let finished_min = u64::from(thresholds.finished_percent_min);
-        let is_allowed = finished * 100 >= clean.units * finished_min;
+        let is_allowed =
+            finished * 100 >= clean.units.max(finished + self.lost_optional_units) * finished_min;
         if self.lost_units > 0 && !is_allowed {
             let units = plural(self.lost_units, "planned run");
             return Some(format!(

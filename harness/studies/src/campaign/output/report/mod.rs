@@ -1,5 +1,6 @@
 //! The report of a nightly run: its builds, its bugs and its results, and the gate that they decide.
 
+mod activity;
 mod entry;
 mod gate;
 
@@ -11,6 +12,7 @@ use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::build::Build;
 use splitbrain_reports::results::RunVerdict;
 
+pub(crate) use self::activity::Activity;
 pub(crate) use self::entry::Entry;
 use crate::campaign::execution::builds::Builds;
 use crate::campaign::output::formats::title;
@@ -44,6 +46,10 @@ pub struct Report {
     pub(crate) unconfirmed: Vec<String>,
     /// The units that a shard should have run, and did not even skip for lack of time.
     lost_units: u64,
+    /// The optional hunts among them, which no tally counts.
+    lost_optional_units: u64,
+    /// The comparisons and the runs of the recent nightly runs.
+    pub(crate) activity: Activity,
     /// The IDs of the units that lack evidence, although they have the verdict of their findings. Each has its gap.
     incomplete_units: BTreeMap<String, String>,
     /// The failures of the harness or the host in units that also have findings.
@@ -80,6 +86,8 @@ impl From<Findings> for Report {
             bug_verdicts: Vec::new(),
             unconfirmed: Vec::new(),
             lost_units: 0,
+            lost_optional_units: 0,
+            activity: Activity::default(),
             incomplete_units: BTreeMap::new(),
             errors: Vec::new(),
             notes: Vec::new(),
@@ -122,6 +130,9 @@ impl Report {
             Directories::from([(night.plan.header.night.clone(), vec![directory.path().to_owned()])]);
         let mut report = Self::from(Findings::of_night(night, Some(directory.path())));
         report.has_history = has_history;
+        report
+            .activity
+            .add(&report.findings.night.plan, &events, &report.findings.folders);
         report.add_bugs((&ledger, &events), &directories, known, None);
         Ok(report)
     }
@@ -153,7 +164,7 @@ impl Report {
         let mut findings = Findings::among(nights, selection.night, selection.baseline)?;
         let header = &findings.night.plan.header;
         let (mut ledger, mut events, mut directories) = (Ledger::default(), Vec::new(), Directories::new());
-        let mut bug_verdicts = Vec::new();
+        let (mut bug_verdicts, mut activity) = (Vec::new(), Activity::default());
         for night in nights.iter().filter(|it| it.plan.header.night <= header.night) {
             let name = &night.plan.header.night;
             events = file.events(&header.campaign, name)?;
@@ -165,12 +176,14 @@ impl Report {
             };
             bug_verdicts.push(ledger.bugs.iter().map(verdict).max().unwrap_or(RunVerdict::Pass));
             let paths = file.folders(&header.campaign, name)?;
-            directories.insert(name.clone(), paths.iter().map(|it| here.join(it)).collect());
+            let paths = Vec::from_iter(paths.iter().map(|it| here.join(it)));
+            activity.add(&night.plan, &events, &paths);
+            directories.insert(name.clone(), paths);
         }
         findings.folders = directories.get(&header.night).cloned().unwrap_or_default();
         let mut report = Self::from(findings);
         report.unfinished = file.unfinished().filter(|_| selection.night.is_none());
-        report.bug_verdicts = bug_verdicts;
+        (report.bug_verdicts, report.activity) = (bug_verdicts, activity);
         report.add_bugs((&ledger, &events), &directories, known, selection.baseline);
         Ok(report)
     }
@@ -305,9 +318,24 @@ impl Report {
         // Only a nightly run that recorded its builds also recorded the units that it skipped.
         if !self.builds.is_empty() {
             let units = self.findings.night.units();
-            self.lost_units = units
-                .filter(|(unit, record)| record.is_none() && !skipped.contains(&unit.id))
-                .count() as u64;
+            let lost = Vec::from_iter(
+                units.filter(|(unit, record)| record.is_none() && !skipped.contains(&unit.id)),
+            );
+            self.lost_units = lost.len() as u64;
+            self.lost_optional_units = lost.iter().filter(|(unit, _)| unit.is_optional).count() as u64;
+            for unit in self
+                .findings
+                .night
+                .plan
+                .units
+                .iter()
+                .filter(|it| it.is_optional && skipped.contains(&it.id))
+            {
+                self.limits.insert(format!(
+                    "limit of {}: no time was left for its hunt; raise --budget",
+                    unit.system
+                ));
+            }
         }
     }
 
@@ -385,6 +413,8 @@ impl Report {
             bugs: &'a [Entry],
             notes: &'a [String],
             limits: &'a BTreeSet<String>,
+            comparisons: Vec<serde_json::Value>,
+            runs: Vec<serde_json::Value>,
         }
         let builds = self.builds.all().into_iter();
         let all = All {
@@ -399,6 +429,8 @@ impl Report {
             bugs: &self.bugs,
             notes: &self.notes,
             limits: &self.limits,
+            comparisons: self.activity.comparisons_json(),
+            runs: self.activity.runs_json(),
         };
         serde_json::to_string(&all).expect("a report is plain data") + "\n"
     }

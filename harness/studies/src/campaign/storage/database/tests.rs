@@ -262,7 +262,7 @@ fn a_corrupt_or_foreign_result_is_rejected_with_its_file_name() {
             .lines()
             .next()
             .unwrap()
-            .replacen("\"version\":1", "\"version\":2", 1);
+            .replacen("\"version\":2", "\"version\":3", 1);
         format!("{line}\n{}\n", sha256(line.as_bytes()))
     };
     let cases = [

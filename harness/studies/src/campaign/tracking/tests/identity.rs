@@ -46,13 +46,13 @@ fn on_a_later_build_a_symptom_is_new_if_the_old_reproducer_is_clean() {
     assert_eq!(story.replay(Replay::Clean), 4);
     story.expect(&[State::Fixed, State::New], Exit::Violation);
 
-    // A reproducer that seldom fails proves nothing.
+    // A reproducer that seldom fails proves no fix, but it does not show the old bug either.
     let mut story = with_loss(1, 4);
     story
         .on("next")
         .fail(0, &Symptom::Updates, "kill")
         .replay(Replay::Clean);
-    story.expect(&[State::Open], Exit::Pass);
+    story.expect(&[State::Open], Exit::Violation);
 }
 
 #[test]
@@ -318,12 +318,7 @@ fn a_fixed_bug_regresses_only_if_its_reproducer_fails_again() {
 }
 
 fn rule(name: Option<&str>) -> Symptom {
-    let mut finding = Finding::new(
-        splitbrain_reports::assessment::FindingKind::Violation,
-        "default",
-        "own-rule",
-        "",
-    );
+    let mut finding = Finding::new(FindingKind::Violation, "default", "own-rule", "");
     finding.message = name.map(str::to_owned);
     Symptom::of_finding(&finding)
 }

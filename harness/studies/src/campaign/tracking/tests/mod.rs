@@ -8,6 +8,7 @@ mod targets;
 use serde_json::json;
 use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::RunVerdict;
+use splitbrain_runner::config::registry::Registry;
 
 use super::reproducer::Reproducer;
 use super::{Bug, Ledger, State};
@@ -23,7 +24,6 @@ use crate::campaign::storage::results::Night;
 use crate::campaign::synthetic;
 use crate::campaign::tracking::known_issues::KnownIssues;
 use crate::exit::Exit;
-use splitbrain_runner::config::registry::Registry;
 
 const CAMPAIGN: &str = "name = 'story'\n[[matrix]]\nsystems = ['raft']\nread-modes = ['log']\n\
                         nemeses = [['kill'], ['partition'], ['kill', 'partition']]\ntime-limit = '9s'";
