@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::assertions::SATISFIED;
-use crate::results::{Claim, RunVerdict};
+use crate::results::{Claim, RunVerdict, ViolatedRule};
 
 /// The observations of one run or check, or of all runs of a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +56,9 @@ pub struct Finding {
     /// The name of a workload's rule. Otherwise the forbidden log line or the server's error, without the parts that differ between runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Whether it violates a workload's rule, and the other rules were checked too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_no_rule: bool,
     /// The source line at which a node crashed, such as `log.rs:10`, if its output names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub location: Option<String>,
@@ -244,6 +247,7 @@ impl Finding {
             rule: rule.to_owned(),
             anomaly: None,
             message: None,
+            hides_no_rule: false,
             location: None,
             missed_writes: None,
             summary: summary.into(),
@@ -322,6 +326,18 @@ impl Finding {
             && self.message == other.message
             && (self.location.is_none() || other.location.is_none() || self.location == other.location)
             && self.confirmed >= other.confirmed
+    }
+
+    /// The same for one rule of a workload. Its summary is the rule's reason after a `prefix`.
+    #[must_use]
+    pub fn of_rule(self, rule: &ViolatedRule, prefix: &str) -> Self {
+        Self {
+            summary: format!("{prefix}{}", rule.reason),
+            message: Some(rule.name.clone()),
+            time_ns: Some(rule.time_ns),
+            hides_no_rule: rule.hides_no_rule,
+            ..self
+        }
     }
 
     /// Whether it stands for this claim.

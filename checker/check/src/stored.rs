@@ -154,4 +154,6 @@ pub struct ViolatedRule {
     pub reason: String,
     /// When the operations that show it had ended, on the history's clock.
     pub time_ns: u64,
+    /// Whether the checker went on to its other rules.
+    pub hides_no_rule: bool,
 }

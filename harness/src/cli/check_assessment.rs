@@ -26,6 +26,10 @@ pub(super) fn of_history(checked: &Outcome, model: &str) -> Assessment {
             RuleOutcome::Violated(finding)
         }
     });
+    if let (Some(whole), [_, ..]) = (assessment.findings.first(), &checked.rules[..]) {
+        let of_rule = |rule| whole.clone().of_rule(rule, "");
+        assessment.findings = checked.rules.iter().map(of_rule).collect();
+    }
     let limit = |warning| Limit::of_run("history", warning, None);
     assessment.limits.extend(checked.warnings.iter().map(limit));
     assessment

@@ -91,7 +91,14 @@ impl Comparison {
     /// What was not tested and why, one sentence for each system, reason and set of read modes.
     #[must_use]
     pub fn untested(&self) -> Vec<String> {
-        let of_cells = self.gaps().map(|(scenario, cell, reason)| {
+        self.untested_of(|_| true)
+    }
+
+    /// The same for the systems with some labels.
+    #[must_use]
+    pub fn untested_of(&self, is_selected: impl Fn(&str) -> bool) -> Vec<String> {
+        let gaps = self.gaps().filter(|(_, cell, _)| is_selected(&cell.contestant));
+        let of_cells = gaps.map(|(scenario, cell, reason)| {
             (
                 (cell.contestant.as_str(), reason, scenario.title.as_str()),
                 cell.read_mode.clone(),

@@ -513,10 +513,10 @@ class Model:
             raise misuse(check, "it modified the history; work on a copy instead")
         if is_repeated and violations != self.violations(ops):
             raise misuse(check, "it is not deterministic; make its result depend only on the history")
-        return {"violations": violations}
+        return violations
 
-    def violations(self, history: tuple[Op, ...]) -> list[Message]:
-        """Returns the first violation of each rule."""
+    def violations(self, history: tuple[Op, ...]) -> Message:
+        """Returns the first violation of each rule. A single `violation` may hide those of other rules."""
         check = self.workload.check
         returned = check(history)
         is_several = isinstance(returned, (list, tuple, GeneratorType))
@@ -529,7 +529,7 @@ class Model:
                 raise misuse(check, f"it returned {found!r}; return None, or Violations with a nonempty list of operations")
             rule, place = (str(found.rule), "") if found.rule else default_rule(tuple(found.callers))
             by_rule.setdefault(rule, {"rule": rule, "reason": f"{found.reason}{place}", "ops": [op.position for op in ops]})
-        return list(by_rule.values())
+        return {"violations": list(by_rule.values())} if is_several else {"violation": next(iter(by_rule.values()), None)}
 
 
 def iter_all(items: Iterable[Any]) -> Generator[Any, None, Any]:
@@ -543,16 +543,23 @@ def default_rule(callers: tuple[tuple[str, str, int], ...]) -> tuple[str, str]:
     The name depends on the text of the statements, and not on their lines, so that other edits of the file keep it.
     """
     own = list(itertools.takewhile(lambda call: call[0] != default_rule.__wrapped__.__code__.co_filename, callers))
-    file, function, line = own[0]
-    digest = hashlib.sha256(repr([statement_at(path, number) for path, _, number in own]).encode()).hexdigest()
+    file, _, line = own[0]
+    function = next((name for _, name, _ in own if not name.startswith("<")), "check")
+    # Neither the depth of a recursion counts, nor whether this version of Python gives a comprehension a frame.
+    innermost = {(path, name): number for path, name, number in reversed(own)}
+    statements = sorted({statement_at(path, number) for (path, _), number in innermost.items()})
+    digest = hashlib.sha256(repr(statements).encode()).hexdigest()
     return f"{function}#{digest[:6]}", f" ({os.path.basename(file)}:{line})"
 
 
 def statement_at(path: str, line: int) -> tuple[str, int]:
-    """Returns the innermost statement with this line, and the number of equal statements before it."""
-    nodes = [node for node in ast.walk(ast.parse("".join(linecache.getlines(path)))) if isinstance(node, ast.stmt)]
-    nodes = sorted((node for node in nodes if node.lineno <= line), key=lambda node: (node.lineno, node.col_offset))
-    texts = [ast.unparse(node).partition("\n")[0] for node in nodes]
+    """Returns the innermost statement with this line, without spaces, and the number of equal statements before it."""
+    source = "".join(linecache.getlines(path))
+    nodes = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.stmt) and node.lineno <= line]
+    texts = []
+    for node in sorted(nodes, key=lambda node: (node.lineno, node.col_offset)):
+        text = ast.get_source_segment(source, node) or ""
+        texts.append("".join((text.partition("\n")[0] if hasattr(node, "body") else text).split()))
     return (texts[-1], texts.count(texts[-1]) - 1) if texts else ("", line)
 
 

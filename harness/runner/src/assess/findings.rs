@@ -3,8 +3,7 @@
 use splitbrain_checker::history::{Action, History, Op, Outcome};
 use splitbrain_checker::lost_writes::{Lost, missed};
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
-use splitbrain_reports::results::ViolatedRule;
-use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT};
+use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT, ViolatedRule};
 
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::output;
@@ -33,18 +32,15 @@ pub(crate) fn by_rule(claim: &Claim, finding: Finding) -> Vec<Finding> {
         return vec![finding];
     }
     let of_rule = |(at, rule): (usize, &ViolatedRule)| {
-        let mut own = if at == 0 {
+        let own = if at == 0 {
             finding.clone()
         } else {
             Finding::of_claim(claim, "")
         };
-        own.summary = format!(
-            "{}: {}",
-            output::breaks(&claim.read_mode, &claim.claim),
-            rule.reason
-        );
-        (own.message, own.time_ns) = (Some(rule.name.clone()), Some(rule.time_ns));
-        own
+        own.of_rule(
+            rule,
+            &format!("{}: ", output::breaks(&claim.read_mode, &claim.claim)),
+        )
     };
     claim.rules.iter().enumerate().map(of_rule).collect()
 }

@@ -5,18 +5,21 @@ use std::time::Duration;
 use procfs::process::all_processes;
 use tokio::time::{self, Instant};
 
-/// A server that polls never sleeps. Messages may be held meanwhile, so this is below usual election timeouts.
-const WAIT_MAX: Duration = Duration::from_millis(80);
+/// The longest wait while messages are held, which is below usual election timeouts. It also applies to a server that polls.
+pub(super) const SHORT_WAIT: Duration = Duration::from_millis(80);
+/// A thread that stays runnable for longer is polling, even on a busy host.
+pub(super) const LONG_WAIT: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_micros(200);
 
-/// Returns when no other thread of the sandbox is runnable or waits for a disk.
-pub(super) async fn wait() {
-    let (deadline, mut idle_scans) = (Instant::now() + WAIT_MAX, 0);
+/// Waits until no other thread of the sandbox is runnable or waits for a disk. Returns whether that happened within `limit`.
+pub(super) async fn wait(limit: Duration) -> bool {
+    let (deadline, mut idle_scans) = (Instant::now() + limit, 0);
     // A single scan misses a thread that is woken by one which is scanned later.
     while idle_scans < 2 && Instant::now() < deadline {
         time::sleep(POLL).await;
         idle_scans = if is_idle() { idle_scans + 1 } else { 0 };
     }
+    idle_scans == 2
 }
 
 fn is_idle() -> bool {

@@ -11,7 +11,8 @@ use splitbrain_checker::history::{Action, Key, Outcome};
 use splitbrain_reports::read_cost::{Missing, ReadCost, Role};
 use tokio::time::{self, Instant};
 
-use super::{Client, quiescence};
+use super::Client;
+use super::quiescence::{self, LONG_WAIT, SHORT_WAIT};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::plan::Plan;
@@ -36,6 +37,8 @@ struct Probe<'a> {
     cluster: &'a Cluster,
     view: &'a View,
     key: Key,
+    /// How long the nodes may take for the work of a read after its response.
+    work_time_max: Duration,
 }
 
 /// What the reads of one client have counted.
@@ -58,14 +61,18 @@ pub(crate) async fn measure(
     let key = clients
         .first()
         .and_then(|it| it.load.generator().written_keys().pop());
-    let probe = Probe {
+    let mut probe = Probe {
         plan,
         cluster,
         view,
         key: key.unwrap_or(Key(0)),
+        work_time_max: LONG_WAIT,
     };
     probe.set_latency(Duration::ZERO)?;
     time::sleep(REST).await;
+    if !quiescence::wait(LONG_WAIT).await {
+        probe.work_time_max = SHORT_WAIT;
+    }
 
     let mut costs: Vec<ReadCost> = Vec::new();
     for client in clients {
@@ -146,10 +153,10 @@ impl Probe<'_> {
     }
 
     async fn count_work(&self, client: &mut Client, counts: &mut Counts) -> io::Result<()> {
-        quiescence::wait().await;
+        quiescence::wait(self.work_time_max).await;
         let (start, before) = (Instant::now(), self.counters());
         let has_succeeded = self.read(client).await?;
-        quiescence::wait().await;
+        quiescence::wait(self.work_time_max).await;
         let after = self.counters();
         time::sleep(start.elapsed()).await;
         let difference = |from: Counters, to: Counters| [0, 1].map(|at| to[at].saturating_sub(from[at]));
@@ -163,14 +170,14 @@ impl Probe<'_> {
 
     async fn count_rounds(&self, client: &mut Client, counts: &mut Counts) -> io::Result<()> {
         let (network, mut rounds) = (self.cluster.network(), 0);
-        quiescence::wait().await;
+        quiescence::wait(self.work_time_max).await;
         let _ = network.begin_round();
         let mut read = pin!(self.read(client));
         let has_succeeded = loop {
             tokio::select! {
                 biased;
                 outcome = &mut read => break outcome,
-                () = quiescence::wait() => rounds += u64::from(network.begin_round()),
+                _ = quiescence::wait(SHORT_WAIT) => rounds += u64::from(network.begin_round()),
             }
         };
         network.end_rounds();

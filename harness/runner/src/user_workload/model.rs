@@ -221,7 +221,7 @@ impl Session {
         let checked: Checked =
             self.process
                 .ask_until("check", &format!(",\"history\":{history}"), deadline)?;
-        let mut verdict = Verdict::Valid;
+        let (mut verdict, hides_no_rule) = (Verdict::Valid, checked.violation.is_none());
         for Found { rule, reason, ops } in checked.violation.into_iter().chain(checked.violations) {
             let shown: Option<Vec<&Call>> = ops.iter().map(|op| calls.get(*op as usize)).collect();
             let times = shown
@@ -247,6 +247,7 @@ impl Session {
                     name,
                     reason,
                     time_ns,
+                    hides_no_rule,
                 });
             }
         }

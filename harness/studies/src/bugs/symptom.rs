@@ -299,6 +299,7 @@ impl Symptom {
             _ if !finding.confirmed => true,
             // Each distinct line of a forbidden pattern is a finding. Those beyond the limit are an unconfirmed one.
             (_, FindingKind::Assertion) if finding.message.is_some() => false,
+            _ if finding.hides_no_rule && self.rule_name().is_some() => false,
             (Self::Other { subject, .. }, _) if *subject == finding.subject => true,
             (Self::Other { kind, .. }, FindingKind::Violation) => *kind == FindingKind::Violation,
             (_, kind) => kind != FindingKind::Assertion,
@@ -485,5 +486,17 @@ mod tests {
         let replay = |needs: &str| replayed_with(&symptom, &results, &Faults::from([needs.to_owned()]));
         assert_eq!(replay("kill"), Replay::Clean);
         assert_eq!(replay("memory"), Replay::Inconclusive);
+    }
+
+    #[test]
+    fn a_rule_hides_another_unless_the_check_went_on() {
+        let rule = |name: &str, hides_no_rule| {
+            let mut finding = Finding::new(FindingKind::Violation, "default", OWN_RULE, "");
+            (finding.message, finding.hides_no_rule) = (Some(name.to_owned()), hides_no_rule);
+            finding
+        };
+        let fixed = Symptom::of_finding(&rule("oversold", false));
+        let replays = [false, true].map(|it| replayed(&fixed, &checked(&[rule("duplicate", it)])));
+        assert_eq!(replays, [Replay::Inconclusive, Replay::Clean]);
     }
 }

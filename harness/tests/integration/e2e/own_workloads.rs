@@ -162,17 +162,35 @@ fn each_rule_has_a_name_that_other_edits_keep() {
                      yield Violation('too many', history)\n    yield Violation('too few', history)\n    \
                      for op in history: yield Violation(f'{op.f} is late', [op], rule='late')\n";
         workspace.write("model.py", &format!("{prefix}{check}"));
-        let output = workspace
-            .command("check --model model.py history.edn --json")
-            .output();
-        let report: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
-        let findings = report["assessment"]["findings"].as_array().unwrap().iter();
-        Vec::from_iter(findings.map(|it| it["anomaly"].as_str().unwrap().to_owned()))
+        violated_rules(&workspace)
     };
     let names = rules("");
     assert!(names.len() == 3 && names[0] != names[1], "{names:?}");
     assert!(names[0].starts_with("check#") && names[2] == "late", "{names:?}");
     assert_eq!(rules("import os\n\n"), names);
+}
+
+#[test]
+#[ignore = "needs python3; run make test-systems"]
+fn the_name_of_a_rule_does_not_depend_on_the_depth_of_a_recursion() {
+    let workspace = Workspace::new();
+    workspace.write("history.edn", &counter_history(1));
+    let check = "from splitbrain import Violation\ndef visit(ops, depth):\n    if depth: return visit(ops, depth - 1)\n    \
+                 return Violation('a cycle', ops)\ndef check(history): return [visit(history, depth) for depth in range(3)]\n";
+    workspace.write("model.py", check);
+    assert_eq!(violated_rules(&workspace).len(), 1);
+}
+
+fn violated_rules(workspace: &Workspace) -> Vec<String> {
+    let output = workspace
+        .command("check --model model.py history.edn --json")
+        .output();
+    let report: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();
+    let rules = report["assessment"]["findings"].as_array().unwrap();
+    rules
+        .iter()
+        .map(|it| it["message"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 /// Successful operations in sequence, each as `process f key argument result`.

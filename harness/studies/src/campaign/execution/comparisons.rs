@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use splitbrain_reports::assessment::Limit;
 use splitbrain_reports::comparison::{Comparison, Run, Scenario};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 use splitbrain_runner::config::registry::Registry;
@@ -66,11 +67,14 @@ impl Shard<'_, '_> {
             return Err(failure);
         }
         self.tracker.add_findings_below(&store, units, registry)?;
+        let (comparison, directory) = (child.reply::<Comparison>(), store.join("latest"));
+        comparison
+            .iter()
+            .try_for_each(|it| self.tracker.add_unchecked_violations(it))?;
         if child.was_interrupted {
             return Ok(());
         }
         self.directory.check_room()?;
-        let (comparison, directory) = (child.reply::<Comparison>(), store.join("latest"));
         if let Some((comparison, compared)) = comparison.as_ref().zip(units[0].compared.as_ref()) {
             let event = Event::Compared {
                 series: compared.series.clone(),
@@ -117,6 +121,9 @@ impl Tracker<'_> {
             match results.interrupted && results.verdict != RunVerdict::Violation {
                 true => self.add_doubtful("in an interrupted run", &results, &run)?,
                 false => {
+                    for finding in results.assessment.findings.iter().filter(|it| !it.confirmed) {
+                        self.add_unconfirmed(finding.sentence(), &run)?;
+                    }
                     for unit in units.iter().filter(|it| has_system(it, &plan)) {
                         self.add_run(unit, &results, &run, registry)?;
                     }
@@ -158,7 +165,9 @@ impl Tracker<'_> {
                 .as_ref()
                 .and_then(|it| Some(directory.join(it).parent()?.to_owned()));
             let results = path.as_deref().and_then(results_in);
+            // Without a finding, the unit's own verdict is the error, and a retry may replace it.
             if run.verdict == RunVerdict::HarnessError
+                && !all.assessment.findings.is_empty()
                 && results.as_ref().is_none_or(|it| it.system_error.is_none())
             {
                 Event::Error(format!("{}: {}", title(unit), run.reason)).store(self.directory)?;
@@ -166,7 +175,6 @@ impl Tracker<'_> {
             let Some((path, results)) = path.zip(results) else {
                 continue;
             };
-            self.add_unchecked_violations(unit, (&results, &path), &all, registry)?;
             let mut summary = RunSummary::new(test, &plan_of(&path, registry)?, &results);
             (summary.verdict, summary.run) = (run.verdict, self.relative(&path));
             summaries.push(summary);
@@ -179,6 +187,13 @@ impl Tracker<'_> {
         self.add_runs(unit, summaries)?;
         self.add_clean_runs(unit, draw_seed(), clean.into_iter().collect())?;
         self.add_limits(&unit.system, all.assessment.limits.clone())?;
+        let untested = (0..)
+            .zip(comparison.untested_of(|it| it == label))
+            .map(|(at, sentence)| {
+                let detail = format!("not tested: {}", sentence.trim_end_matches('.'));
+                Limit::of_run(&format!("untested-cells-{at}"), detail, None)
+            });
+        self.add_limits(&unit.system, untested)?;
         if let Some(detail) = system.gap.clone() {
             Event::Gap {
                 unit: unit.id.clone(),
@@ -189,31 +204,17 @@ impl Tracker<'_> {
         Ok(Some(all))
     }
 
-    /// Records what the comparison has found in a run whose own claim was weaker, as under a stalled clock.
-    fn add_unchecked_violations(
-        &mut self,
-        unit: &Unit,
-        (results, run): (&RunResults, &Path),
-        all: &RunResults,
-        registry: &Registry,
-    ) -> Result<()> {
-        let is_of_run = |path: &Path| self.relative(path) == self.relative(run);
-        let found = all
-            .assessment
-            .findings
-            .iter()
-            .filter(|it| it.run.as_deref().is_some_and(is_of_run));
-        let mut unchecked = results.clone();
-        unchecked.assessment.findings = found
-            .filter(|it| !results.assessment.findings.iter().any(|own| own.covers(it)))
-            .cloned()
-            .collect();
-        unchecked
-            .assessment
-            .findings
-            .iter_mut()
-            .for_each(|it| it.run = None);
-        self.add_run(unit, &unchecked, run, registry)
+    /// Records what the comparison has found in a run whose own claim was weaker, as under a stalled clock. No replay of that
+    /// run could fail, so it is not tracked as a bug.
+    fn add_unchecked_violations(&self, comparison: &Comparison) -> Result<()> {
+        for finding in comparison.assessments.values().flat_map(|it| &it.findings) {
+            let Some(run) = &finding.run else { continue };
+            let own = results_in(run).map_or(Vec::new(), |it| it.assessment.findings);
+            if !own.iter().any(|it| it.covers(finding)) {
+                self.add_unconfirmed(finding.sentence(), run)?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -1,6 +1,5 @@
 //! The units that are hunts: their trials, and their results in the form of a run's.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -31,6 +30,9 @@ use crate::{hunt, output};
 
 /// After a new bug, a hunt leaves half of its time for the investigation, but not more than this.
 const INVESTIGATION_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// An optional hunt that takes less time than this may lack evidence.
+const SHORT_HUNT: Duration = Duration::from_mins(5);
 
 /// Whether a unit is a hunt that continues past its findings. A known bug must not end the search for new ones.
 pub(super) fn keeps_going(unit: &Unit) -> bool {
@@ -221,18 +223,23 @@ pub(crate) fn results(unit: &Unit, child: &Finished) -> Option<RunResults> {
     }
 
     let (tried, mut missing) = (record.tried(), record.missing_evidence());
-    // The comparison has tested the system, so this hunt need not cover everything. The gaps of single runs remain.
-    if unit.is_optional && record.complete_runs > 0 {
+    // The comparison tests the system, so a short hunt need not cover everything. The gaps of single runs remain.
+    let has_only_incomplete_runs = record.complete_runs == 0 && record.incomplete_runs > 0;
+    if unit.is_optional && child.duration < SHORT_HUNT && !has_only_incomplete_runs {
         let gaps = assessment.gaps.extract_if(.., |it| it.run.is_none());
-        let names = BTreeSet::from_iter(gaps.map(|it| it.name));
-        if missing.take().is_some() || !names.is_empty() {
-            let detail = "the time after the comparison was too short for a complete hunt";
-            assessment.limits.push(Limit::of_run(
-                "short-hunt",
-                detail,
-                Some("raise --budget".to_owned()),
-            ));
-        }
+        let gaps = missing
+            .take()
+            .map(|it| Gap::new("evidence", it, None))
+            .into_iter()
+            .chain(gaps);
+        let limits = Vec::from_iter(gaps.map(|gap| {
+            let detail = format!(
+                "the short hunt after the comparison lacks evidence: {}",
+                gap.detail
+            );
+            Limit::of_run(&format!("short-hunt-{}", gap.name), detail, gap.advice)
+        }));
+        assessment.limits.extend(limits);
     }
     let (verdict, reason) = match (&record.found, record.failed.first()) {
         (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),
@@ -309,6 +316,42 @@ mod tests {
         assert_eq!(verdict(0, false, 3), RunVerdict::Unknown);
         assert_eq!(verdict(3, false, 143), RunVerdict::Unknown);
         assert_eq!(verdict(3, true, 0), RunVerdict::HarnessError);
+    }
+
+    #[test]
+    fn an_optional_hunt_may_lack_evidence_only_if_it_was_short() {
+        let mut unit = plan("systems = [\"raft\"]", "2026-01-31")
+            .unwrap()
+            .units
+            .remove(2);
+        unit.is_optional = true;
+        let mut json = serde_json::to_value(hunt::Record {
+            runs: 3,
+            ..hunt::Record::default()
+        })
+        .unwrap();
+        json["assessment"] = serde_json::json!(Assessment::default());
+        json["assessment"]["gaps"] = serde_json::json!([Gap::new("faults", "no effect", None)]);
+        let output = Output {
+            status: ExitStatus::from_raw(3 << 8),
+            stdout: json.to_string().into_bytes(),
+            stderr: Vec::new(),
+        };
+        let [short, long] = [SHORT_HUNT / 2, SHORT_HUNT].map(|duration| {
+            results(
+                &unit,
+                &Finished {
+                    duration,
+                    ..finished(output.clone())
+                },
+            )
+            .unwrap()
+        });
+        assert_eq!(
+            (short.verdict, long.verdict),
+            (RunVerdict::Pass, RunVerdict::Unknown)
+        );
+        assert!(short.assessment.limits[0].detail.ends_with("no effect"));
     }
 
     #[test]

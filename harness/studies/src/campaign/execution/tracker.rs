@@ -275,7 +275,7 @@ impl<'a> Tracker<'a> {
     }
 
     /// Records a finding that no unit's result has, and that is not known to be a bug.
-    fn add_unconfirmed(&self, summary: String, run: &Path) -> Result<()> {
+    pub(super) fn add_unconfirmed(&self, summary: String, run: &Path) -> Result<()> {
         let run = self.relative(run).unwrap_or_default();
         Event::Unconfirmed { summary, run }.store(self.directory)
     }

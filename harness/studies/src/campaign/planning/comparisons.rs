@@ -1,8 +1,10 @@
 //! Plans the comparisons. Each compared system is a unit with its own result and its own bugs, but one trial executes them all.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use splitbrain_runner::config::registry::Registry;
 
 use super::file::CampaignFile;
@@ -59,7 +61,16 @@ fn of_comparison(table: &NightlyOptions, seed: u64, registry: &Registry) -> Resu
             .collect(),
         ..options.clone()
     };
-    let series = Unit::id_of([serde_json::to_string(&settings).expect("options are plain data")]);
+    // An option that a later release adds must not begin a new series.
+    let (settings, unset) = (json!(settings), json!(NightlyOptions::default()));
+    let given = settings
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(key, value)| unset[key] != **value);
+    let series = Unit::id_of(BTreeSet::from_iter(
+        given.map(|(key, value)| format!("{key}={value}")),
+    ));
     let mut units = Vec::new();
     for (position, (system, mutant)) in subjects.iter().enumerate() {
         let described_by = system.spec().path().map(PlannedFile::read).transpose()?;

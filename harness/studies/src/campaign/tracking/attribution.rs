@@ -228,18 +228,20 @@ fn add_doubts(bug: &mut Bug, seen: &Observation<'_>, night: &str) {
     if seen.found.replayed.as_ref() == Some(&bug.id) || found.is_failed_start {
         return;
     }
+    let mut doubts = Vec::new();
     if bug.passes_reproducer(seen.target) && seen.build != bug.first_bad_build {
-        bug.tonight.doubts.insert("its reproducer passed".to_owned());
-        if !found.symptom.is_specific() {
-            night.clone_into(&mut bug.changed);
-        }
+        doubts.push("its reproducer passed".to_owned());
     }
     if bug.lacks_faults(found) {
         let faults = Vec::from_iter(bug.faults.iter().map(String::as_str)).join(", ");
-        bug.tonight.doubts.insert(format!(
+        doubts.push(format!(
             "it occurred without the faults that it needed ({faults})"
         ));
     }
+    if !doubts.is_empty() && !found.symptom.is_specific() {
+        night.clone_into(&mut bug.changed);
+    }
+    bug.tonight.doubts.extend(doubts);
 }
 
 /// Keeps the reproducers and the example of an investigation, or else a run for one.

@@ -1,11 +1,13 @@
 //! The comparisons of the recent nightly runs, and the runs of their hunts and comparisons.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Component, Path, PathBuf};
 
 use serde_json::{Value, json};
 use splitbrain_reports::campaign::NIGHTS_MAX;
-use splitbrain_reports::comparison::{NightlyComparison, Trend};
+use splitbrain_reports::comparison::{Comparison, NightlyComparison, Trend};
+use splitbrain_reports::results::RunVerdict;
 
 use crate::campaign::planning::plan::Plan;
 use crate::campaign::storage::event::Event;
@@ -38,12 +40,13 @@ impl Activity {
                 .flat_map(|it| &it.compared)
                 .any(|it| it.series == *series)
         };
+        let rank = |it: &Comparison| (it.verdict == RunVerdict::Violation, Reverse(it.verdict));
         for event in events {
             match event {
                 Event::Runs { unit, runs } => {
                     new.runs.entry(unit.clone()).or_default().extend_from_slice(runs)
                 }
-                // If a comparison ran twice, the worse result counts.
+                // If a comparison ran twice, a violation counts, or else the more complete result.
                 Event::Compared {
                     series,
                     directory,
@@ -52,7 +55,7 @@ impl Activity {
                     && new
                         .comparisons
                         .get(series)
-                        .is_none_or(|it| it.comparison.verdict < comparison.verdict) =>
+                        .is_none_or(|it| rank(&it.comparison) < rank(comparison)) =>
                 {
                     let nightly = NightlyComparison {
                         night: new.night.clone(),

@@ -157,7 +157,7 @@ impl Report {
         doubts.extend(unconfirmed.map(|it| format!("a finding is not confirmed: {it}")));
         let unknown = night
             .clean_records()
-            .find(|(_, it)| it.verdict == RunVerdict::Unknown);
+            .find(|(unit, it)| it.verdict == RunVerdict::Unknown && unit.compared.is_none());
         let example = unknown.map_or(String::new(), |(_, it)| {
             format!(" ({})", it.reason.trim_end_matches('.'))
         });
@@ -228,6 +228,17 @@ impl Report {
         if let Some(subject) = night.untested().iter().find(|it| !it.planted) {
             return Some(format!("no run of {} has a verdict", subject.name));
         }
+        // The hunt beside a comparison may be too short to stand in for it.
+        for (unit, record) in night.clean_records().filter(|(it, _)| it.compared.is_some()) {
+            let unknown = (record.verdict == RunVerdict::Unknown).then_some(&record.reason);
+            if let Some(gap) = unknown.or(self.incomplete_units.get(&unit.id)) {
+                return Some(format!(
+                    "the comparison of {} lacks evidence: {}",
+                    unit.system,
+                    gap.trim_end_matches('.')
+                ));
+            }
+        }
         if let Some(unit) = self.unit_of_incomplete_system() {
             let gap = self.incomplete_units[&unit.id].trim_end_matches('.');
             return Some(format!("the test of {} lacks evidence: {gap}", unit.system));
@@ -235,8 +246,7 @@ impl Report {
         let unknown = clean.unknown + self.incomplete_units.len() as u64;
         let (finished, conclusive) = (clean.finished(), clean.finished() - unknown);
         let finished_min = u64::from(thresholds.finished_percent_min);
-        let is_allowed =
-            finished * 100 >= clean.units.max(finished + self.lost_optional_units) * finished_min;
+        let is_allowed = finished * 100 >= (clean.units + self.lost_optional_units) * finished_min;
         if self.lost_units > 0 && !is_allowed {
             let units = plural(self.lost_units, "planned run");
             return Some(format!(
@@ -252,5 +262,41 @@ impl Report {
                 plural(clean.units, "planned run")
             )
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_runner::config::registry::Registry;
+
+    use super::*;
+    use crate::campaign::output::summary::Findings;
+    use crate::campaign::planning::file::CampaignFile;
+    use crate::campaign::planning::plan::Plan;
+    use crate::campaign::storage::results::Night;
+    use crate::campaign::synthetic;
+
+    #[test]
+    fn a_hunt_does_not_stand_in_for_a_comparison_without_a_verdict() {
+        let (systems, registry) = (["raft".into(), "zab".into()], Registry::default());
+        let file = CampaignFile::open_all(&systems, None, &registry).unwrap();
+        let plan = Plan::make(&file, "2026-01-01", None, &registry).unwrap();
+        for (first, exit) in [
+            (RunVerdict::Pass, Exit::Pass),
+            (RunVerdict::Unknown, Exit::Unknown),
+        ] {
+            let verdicts = std::iter::once(first).chain([RunVerdict::Pass; 3]);
+            let records = plan
+                .units
+                .iter()
+                .zip(verdicts)
+                .map(|(unit, it)| Some(synthetic::record(&plan, unit, it, "")));
+            let night = Night {
+                plan: plan.clone(),
+                records: records.collect(),
+            };
+            let report = Report::from(Findings::among(&[night], None, None).unwrap());
+            assert_eq!(report.exit(FailOn::Violation).unwrap(), exit);
+        }
     }
 }

@@ -287,6 +287,7 @@ fn a_known_issue_does_not_cover_its_symptom_without_the_faults_that_it_needs() {
     story.on("bad").fail(2, &Symptom::Updates, "kill");
     assert_eq!(with_known_issue(&story, &issue), Exit::Pass);
     story.on("bad").fail(0, &Symptom::Updates, "kill");
+    story.expect(&[State::Open], Exit::Violation);
     assert_eq!(with_known_issue(&story, &issue), Exit::Violation);
     assert!(
         story
