@@ -285,7 +285,10 @@ impl Symptom {
             && assessment.errors.is_empty()
             && !results.interrupted
             && !assessment.findings.iter().any(|it| self.may_be_hidden_by(it));
-        Checks::of(results).cover(self)
+        // The claim of a workload with several rules is violated by any of them.
+        let has_checked_rule =
+            |it: &Finding| it.hides_no_rule && Self::of_finding(it).without_message().lacks_rule_of(self);
+        (Checks::of(results).cover(self) || assessment.findings.iter().any(has_checked_rule))
             && match results.verdict {
                 RunVerdict::Pass => true,
                 RunVerdict::Violation | RunVerdict::Unknown => is_complete,

@@ -16,7 +16,8 @@ fn stale() -> Symptom {
 fn one_symptom_of_one_build_is_one_bug_with_all_its_faults() {
     let mut story = with_loss(4, 4);
     story.on("bad").fail(1, &Symptom::Updates, "partition");
-    story.expect(&[State::Open], Exit::Pass);
+    // The gate fails once, because the bug was thought to need a kill.
+    story.expect(&[State::Open], Exit::Violation);
     assert_eq!(story.report("").bugs[0].faults, faults("kill partition"));
     story.fail(2, &Symptom::Updates, "");
     assert!(story.report("").bugs[0].faults.is_empty());
