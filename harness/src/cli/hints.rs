@@ -32,8 +32,10 @@ pub(super) fn foreign_options(error: &str, arguments: impl Iterator<Item = OsStr
     let flags = Vec::from_iter(flags).join(", --");
     let name = path.join(" ");
     Some(match name.as_str() {
-        "campaign plan" => {
-            format!("note: set --{flags} in the campaign file, under [[matrix]] or [matrix.run]")
+        "campaign plan" | "campaign nightly" => {
+            format!(
+                "note: set --{flags} in the campaign file, under [[compare]], [[hunt]], [[matrix]] or [matrix.run]"
+            )
         }
         _ => format!("note: `splitbrain {name}` does not have --{flags}; use `splitbrain run` to set that"),
     })

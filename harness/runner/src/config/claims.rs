@@ -1,6 +1,7 @@
 //! What the read modes of a run are held to: what their system claims of them or the user says, as far as the workload shows it.
 
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_systems::TestedSystem;
 use splitbrain_systems::{Asked, OfferedMode};
 
 use super::catalog;
@@ -9,7 +10,6 @@ use crate::failure::{Failure, Result};
 use crate::names;
 use crate::output;
 use crate::workload::{Ops, Workload};
-use splitbrain_systems::TestedSystem;
 
 /// The suffix that limits the claim of a session model to one connection.
 pub(crate) const PER_CONNECTION: &str = "-per-connection";
@@ -96,7 +96,7 @@ pub fn judged(
         )));
     }
     let names: Vec<&str> = left_out.iter().map(|mode| mode.name.as_str()).collect();
-    output::note(&format!(
+    output::note_once(&format!(
         "note: skipping read modes whose claims the workload {} cannot check: {}",
         workload.name,
         names.join(", ")

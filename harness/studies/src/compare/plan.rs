@@ -206,7 +206,9 @@ impl ComparisonOptions {
         };
         let has_one_node = self.observers.is_empty() || self.observers.contains(&0);
         if has_one_node && self.schedule.is_none() && self.nemesis == ["partition"] {
-            output::note("note: a single node cannot be partitioned, so the comparison uses --nemesis kill");
+            output::note_once(
+                "note: a single node cannot be partitioned, so the comparison uses --nemesis kill",
+            );
             options.nemesis = vec!["kill".to_owned()];
         }
         Some(options.plan(registry))

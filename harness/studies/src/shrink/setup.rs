@@ -15,6 +15,9 @@ use crate::units::Concurrency;
 use crate::units::Span;
 use crate::workload::Layout;
 
+/// How an unreliable run increases the repetitions of its faults, and up to which number.
+const REPETITION_FACTOR: NonZeroU32 = NonZeroU32::new(4).unwrap();
+const REPETITIONS_MAX: u32 = 16;
 /// A key that serves so many ops is never replaced by another.
 const OPS_PER_KEY_WITHOUT_END: u64 = 1_000_000_000_000;
 
@@ -155,6 +158,18 @@ impl Setup {
     pub(super) fn without_faults(&self) -> Option<Self> {
         let has_faults = !self.schedule.events.is_empty() && self.options.control.is_none();
         has_faults.then(|| self.with_timeline(self.timeline().only(&[])))
+    }
+
+    /// The same with more repetitions of its faults, which makes a run that sometimes passes more reliable.
+    pub(super) fn more_repeated(&self) -> Option<Self> {
+        let times = self
+            .schedule
+            .repeat
+            .unwrap_or(NonZeroU32::MIN)
+            .saturating_mul(REPETITION_FACTOR);
+        self.without_faults()
+            .filter(|_| times.get() <= REPETITIONS_MAX)
+            .map(|_| self.repeated(times))
     }
 
     /// Its faults `times` in a row, or until the first violation.

@@ -1,5 +1,7 @@
 //! Choosing the test from which the reductions start.
 
+use std::collections::VecDeque;
+
 use splitbrain_nemesis::schedule::Schedule;
 
 use super::bug::Bug;
@@ -89,10 +91,16 @@ pub(super) fn choose(
     let has_episodes = candidates.iter().any(|it| it.0 == Origin::Episode);
     let (mut best, mut rejected): (Option<Whole>, _) = (None, None);
     let mut has_measured_whole = false;
-    for (origin, what, setup) in candidates {
-        let (origin, player) = (*origin, &bench.player);
+    let longest = candidates
+        .iter()
+        .map(|it| it.2.time_limit().0)
+        .max()
+        .unwrap_or_default();
+    let mut waiting = VecDeque::from_iter(candidates.iter().cloned());
+    while let Some((origin, what, setup)) = waiting.pop_front() {
+        let player = &bench.player;
         let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
-        let failing = player.estimate(setup);
+        let failing = player.estimate(&setup);
         let passing = failing.saturating_sub(player.recovery_wait());
         // Until a part has failed, half of the budget must remain for the original run, and for shrinking.
         let has_failed = best.is_some() || rejected.is_some();
@@ -109,12 +117,20 @@ pub(super) fn choose(
         } else {
             Goal::Rate
         };
-        let measured = bench.measure(what, setup, bugs, (goal, is_part));
+        let measured = bench.measure(&what, &setup, bugs, (goal, is_part));
         has_measured_whole |= !is_part && measured.is_ok();
         let measured = match measured {
             Ok(Some(measured)) => measured,
             Ok(None) => {
                 if bench.steps.last().is_some_and(|it| it.tally.failed > 0) {
+                    // A repeated run ends at its violation, so this is usually cheaper than a longer candidate.
+                    let more = setup
+                        .more_repeated()
+                        .filter(|it| it.time_limit().0 <= 2 * longest);
+                    if let Some(more) = more.filter(|_| origin == Origin::Diagnosis) {
+                        waiting.retain(|it| it.2 != more);
+                        waiting.push_front((origin, "the same with more repetitions".to_owned(), more));
+                    }
                     rejected.get_or_insert((origin, what, setup));
                 }
                 continue;
@@ -156,7 +172,7 @@ pub(super) fn choose(
     let Some((origin, what, setup)) = rejected.filter(|_| best.is_none()) else {
         return Ok(best);
     };
-    match bench.measure(what, setup, bugs, (Goal::Rate, true)) {
+    match bench.measure(&what, &setup, bugs, (Goal::Rate, true)) {
         Err(Stop::Budget) => Ok(None),
         measured => Ok(measured?.map(|measured| Whole { measured, origin })),
     }
@@ -237,6 +253,30 @@ mod tests {
             chosen.ok()??.measured.best.setup.schedule().repeat
         };
         assert!((0..20).any(|seed| repetitions(seed) == NonZeroU32::new(3)));
+    }
+
+    #[test]
+    fn a_part_that_sometimes_fails_gets_more_repetitions() {
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let whole = Setup::new(&test, test.faults.schedule.clone());
+        let part = whole.with_timeline(whole.timeline().only(&[0]).cut_off(4_000));
+        let candidates = [
+            (Origin::Diagnosis, String::new(), part),
+            (Origin::Original, String::new(), whole),
+        ];
+        let rate: Rate = |setup| if setup.is_repeated() { 1.0 } else { 0.6 };
+        let is_repeated = |seed: &u64| {
+            let chosen = choose(
+                &candidates,
+                &[bug(&target("log", "lost-write"))],
+                &mut bench(rate, *seed),
+            );
+            chosen
+                .ok()
+                .flatten()
+                .is_some_and(|it| it.measured.best.setup.is_repeated())
+        };
+        assert!((0..20).filter(is_repeated).count() >= 5);
     }
 
     #[test]

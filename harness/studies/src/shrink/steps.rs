@@ -1,7 +1,5 @@
 //! In what order a run is made smaller: what makes later runs shorter comes first.
 
-use std::num::NonZeroU32;
-
 use splitbrain_reports::results::JOINT;
 
 use super::ddmin::ddmin;
@@ -14,8 +12,7 @@ use crate::units::Span;
 
 /// How often all is gone through: what was needed before may not be any more once something else is gone.
 const ROUNDS_MAX: u32 = 8;
-/// How often an unreliable result repeats its faults.
-const RELIABLE_REPEATS: NonZeroU32 = NonZeroU32::new(4).unwrap();
+
 /// How long load goes on after the moment at which the failure was seen. The next run may show it a little later.
 const MARGINS_MS: [u64; 2] = [500, 1_500];
 /// The shortest load that is tried as such, whenever the failure was seen.
@@ -48,10 +45,18 @@ const WORTH_SLOWER: f64 = 0.75;
 impl Shrinker {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
-        if let Some(setup) = self.best.setup.without_faults() {
+        let keeps_load = self.best.setup.is_repeated() && self.best.setup.has_triggers();
+        // A long run has passed once without faults already. It is tried again when it is shorter.
+        let is_short = self.best.setup.time_limit() <= LONG_RUN;
+        if let Some(setup) = self
+            .best
+            .setup
+            .without_faults()
+            .filter(|_| is_short || keeps_load)
+        {
             self.fails("without faults", &setup)?;
         }
-        if self.best.setup.is_repeated() && self.best.setup.has_triggers() {
+        if keeps_load {
             return self.shrink_repeated();
         }
         for _ in 0..ROUNDS_MAX {
@@ -119,8 +124,8 @@ impl Shrinker {
     pub(super) fn make_reliable(&mut self) -> Result<(), Stop> {
         let setup = &self.best.setup;
         let has_passed = self.fresh.is_some_and(|it| it.failed < it.of);
-        if has_passed && !setup.is_repeated() && setup.without_faults().is_some() {
-            self.taken.push(setup.repeated(RELIABLE_REPEATS));
+        if let Some(repeated) = setup.more_repeated().filter(|_| has_passed) {
+            self.taken.push(repeated);
             self.confirm()?;
         }
         Ok(())

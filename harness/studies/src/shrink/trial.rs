@@ -243,6 +243,12 @@ impl Shrinker {
         if self.passed.contains(&fingerprint) {
             return Ok(false);
         }
+        let player = &self.bench.player;
+        // A later candidate may be short enough.
+        if self.is_finishing && player.estimate(candidate) + self.reserve(candidate) > player.left() {
+            self.has_skipped = true;
+            return Ok(false);
+        }
         let bench = &mut self.bench;
         let options = bench
             .player
@@ -283,7 +289,6 @@ impl Shrinker {
                     self.passed.insert(fingerprint);
                 }
                 match taken {
-                    // A later candidate may be short enough.
                     Err(Stop::Budget) if self.is_finishing => {
                         self.has_skipped = true;
                         Ok(false)
