@@ -114,8 +114,8 @@ impl Ledger {
     }
 
     /// The position of the bug that fits an occurrence. Among several, the first difference decides: it crashed at that
-    /// line, it has followed one of these faults, it is open, this is its own symptom, and it has the same test or
-    /// suspects. Otherwise the newest is chosen, because the others were ruled out when it was found.
+    /// line, its replays have not left it fixed, it has followed one of these faults, it is open, this is its own symptom,
+    /// and it has the same test or suspects. Otherwise the newest is chosen, because the others were ruled out when it was found.
     pub(crate) fn find(&self, seen: Clues<'_>) -> Option<usize> {
         let (found, build) = (seen.occurrence, seen.build);
         let alternates_with = |bug: &Bug| {
@@ -135,6 +135,7 @@ impl Ledger {
         let rank = |bug: &Bug| {
             (
                 bug.identity.is_at(found),
+                bug.is_open() || bug.tonight.replays.is_empty(),
                 bug.faults.is_empty() || !bug.preceding.is_disjoint(&found.preceding),
                 bug.is_open(),
                 // An ambiguous symptom counts only for a bug that this build is known to have.

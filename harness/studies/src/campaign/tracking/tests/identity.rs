@@ -319,6 +319,25 @@ fn a_fixed_bug_regresses_only_if_its_reproducer_fails_again() {
     recurrence(Replay::Clean).expect(&[State::Fixed, State::New], Exit::Violation);
 }
 
+#[test]
+fn an_ambiguous_symptom_belongs_to_an_open_bug_that_hides_the_reproducer_of_a_fixed_one() {
+    let missed = Symptom::MissedWrites {
+        subject: "log".to_owned(),
+        rule: "linearizable".to_owned(),
+    };
+    let mut story = with_loss(4, 4);
+    story.on("fixed").replay(Replay::Clean);
+    story
+        .on("other")
+        .fail(1, &stale(), "partition")
+        .shrink("partition", 4, 4);
+    story
+        .on("other")
+        .fail(0, &missed, "kill")
+        .replay(Replay::Inconclusive);
+    story.expect(&[State::Fixed, State::Open], Exit::Violation);
+}
+
 fn rule(name: Option<&str>) -> Symptom {
     let mut finding = Finding::new(FindingKind::Violation, "default", "own-rule", "");
     finding.message = name.map(str::to_owned);
