@@ -154,6 +154,8 @@ pub struct ViolatedRule {
     pub reason: String,
     /// When the operations that show it had ended, on the history's clock.
     pub time_ns: u64,
+    /// The last operations that show it, in words.
+    pub operations: Vec<String>,
     /// Whether the checker went on to its other rules.
     pub hides_no_rule: bool,
 }

@@ -17,6 +17,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 use splitbrain_runner::config::registry::Registry;
 
 use crate::assess::stored;
+use crate::bugs::{Identity, choose_bug, single_build};
 use crate::config;
 use crate::config::options::Options;
 use crate::config::plan::Plan;
@@ -40,6 +41,9 @@ pub struct ReproOptions {
     /// Number of runs
     #[arg(long = "runs", value_name = "N", default_value_t = 5)]
     times: u32,
+    /// Count only the bug whose description contains TEXT, if the run has several
+    #[arg(long, value_name = "TEXT")]
+    bug: Option<String>,
     /// Target the same nodes as the original run, regardless of their current roles
     #[arg(long)]
     same_nodes: bool,
@@ -103,7 +107,6 @@ struct Found {
     times: u32,
     /// Runs with a violation.
     violations: u32,
-
     /// Runs that showed a bug of the stored run.
     same_bug: u32,
     /// Runs without a verdict.
@@ -128,6 +131,11 @@ pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> R
         true => stored::completed(&folder, registry)?,
         false => stored::results(&folder, registry)?,
     };
+    let wanted = options
+        .bug
+        .as_deref()
+        .map(|it| choose_bug(&was, Some(it)))
+        .transpose()?;
     let mut test = splitbrain_runner::read_plan(&folder, registry)?;
     crate::system_files::restore(
         &mut test,
@@ -142,7 +150,6 @@ pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> R
         assessment: Assessment::default(),
         times: options.times,
         violations: 0,
-
         same_bug: 0,
         without_verdict: 0,
         same_error: 0,
@@ -172,7 +179,8 @@ pub fn repro(options: &ReproOptions, registry: &Registry, print: Print<'_>) -> R
         }
 
         let attempt = Attempt::of(&was, &results);
-        found.same_bug += u32::from(attempt.same_bug);
+        let is_wanted = |it| Identity::new(it, &single_build()).is_in(&results, &single_build());
+        found.same_bug += u32::from(wanted.as_ref().map_or(attempt.same_bug, is_wanted));
         if let Err(error) = attempt.append_to(&folder) {
             output::note_once(&format!(
                 "note: `report --bug` cannot count these runs: {ATTEMPTS}: {error}"
@@ -234,6 +242,7 @@ pub(crate) fn replay(run: &RunDirectory, store: &Path, registry: &Registry) -> R
     let options = ReproOptions {
         run: run.path().to_owned(),
         times: 1,
+        bug: None,
         same_nodes: false,
         speed: None,
         store: Some(store.to_owned()),
@@ -326,6 +335,7 @@ mod tests {
             speed: None,
             run: folder.path().to_owned(),
             times: 1,
+            bug: None,
             same_nodes: false,
             store: None,
             json: false,

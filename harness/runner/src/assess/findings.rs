@@ -32,11 +32,11 @@ pub(crate) fn by_rule(claim: &Claim, finding: Finding) -> Vec<Finding> {
         return vec![finding];
     }
     let of_rule = |(at, rule): (usize, &ViolatedRule)| {
-        let own = if at == 0 {
-            finding.clone()
-        } else {
-            Finding::of_claim(claim, "")
-        };
+        let mut own = finding.clone();
+        if at > 0 {
+            own = Finding::of_claim(claim, "");
+            own.evidence.clone_from(&rule.operations);
+        }
         own.of_rule(
             rule,
             &format!("{}: ", output::breaks(&claim.read_mode, &claim.claim)),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
+use splitbrain_check::custom::describe;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
@@ -15,6 +16,9 @@ use super::process::{Launch, NoResponse, Process};
 use super::search::{Restart, Search, Transitions};
 use crate::output;
 use crate::workload::checker::{Verdict, Violation};
+
+/// How many operations the finding of a rule quotes.
+const RULE_OPERATIONS_MAX: usize = 6;
 
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;
@@ -232,6 +236,13 @@ impl Session {
                 let problem = "a violation must list operations of the history";
                 return Err(Stop::Error(model_error(self.process.error(problem))));
             };
+            let described =
+                |call: &&Call| output::shortened(&format!("process {}: {}", call.process, describe(call)));
+            let shown = shown.unwrap_or_default();
+            let operations = shown[shown.len().saturating_sub(RULE_OPERATIONS_MAX)..]
+                .iter()
+                .map(described)
+                .collect();
             let name = rule.unwrap_or_else(|| output::normalized(&reason));
             if verdict == Verdict::Valid {
                 let (kind, reason) = ("violation", reason.clone());
@@ -247,6 +258,7 @@ impl Session {
                     name,
                     reason,
                     time_ns,
+                    operations,
                     hides_no_rule,
                 });
             }

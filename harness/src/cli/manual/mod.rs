@@ -83,6 +83,7 @@ pub(super) const FILES: &[(&str, &[u8])] = embed! {
     "docs/reference/workloads.md"
     "docs/comparison.png"
     "docs/dashboard.png"
+    "docs/nightly.png"
     "docs/report.png"
     "docs/violation.png"
     "docs/systems/bundled.md"

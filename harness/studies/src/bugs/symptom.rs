@@ -172,7 +172,7 @@ impl Symptom {
     }
 
     /// The name of the workload's rule that it violates.
-    fn rule_name(&self) -> Option<&str> {
+    pub(crate) fn rule_name(&self) -> Option<&str> {
         match self {
             Self::Other { rule, message, .. } if rule == OWN_RULE => message.as_deref(),
             _ => None,

@@ -21,11 +21,14 @@ const VIOLATED: (&str, &str) = ("✗", "violates the claim");
 
 /// The matrix and its legend; empty if no scenario injected faults.
 pub(crate) fn text(comparison: &Comparison, width: usize) -> String {
-    // The overview has the result of the long partition, and the line has no room for it.
-    let is_shown = |it: &&Scenario| {
-        it.name != super::Scenario::LongPartition.name()
-            || it.cells.iter().any(|cell| cell.outcome == Outcome::Violation)
+    // The line has no room for the long partition, so it is shown only if no other scenario has one of its anomalies.
+    let is_elsewhere = |cell: &Cell| {
+        let mut others = comparison.cells(&cell.contestant, &cell.read_mode);
+        others.any(|(it, other)| it.name != Scenario::LONG_PARTITION && other.outcome == cell.outcome)
     };
+    let adds_anomaly =
+        |cell: &Cell| ![Outcome::Held, Outcome::NotTested].contains(&cell.outcome) && !is_elsewhere(cell);
+    let is_shown = |it: &&Scenario| it.name != Scenario::LONG_PARTITION || it.cells.iter().any(adds_anomaly);
     let columns = Vec::from_iter(comparison.columns().filter(is_shown));
     let Some(first) = columns.first() else {
         return String::new();

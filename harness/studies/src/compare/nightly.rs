@@ -18,8 +18,10 @@ use crate::units::Span;
 /// The load of bundled systems. They fail over at once, and without a rate they would saturate the host.
 const BUNDLED_TIME_LIMIT: Span = Span::seconds(8);
 const BUNDLED_RATE: u32 = 400;
+/// The smallest cluster that survives a fault.
+const NODES: u16 = 3;
 /// About what a run takes beyond its load: for a bundled system, and for a server.
-const OVERHEADS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(5)];
+const OVERHEADS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
 
 /// A table `[[compare]]` of a campaign file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +66,11 @@ impl NightlyOptions {
             resolved.time_limit.get_or_insert(BUNDLED_TIME_LIMIT);
         }
         if resolved.nodes.is_none() {
-            resolved.nodes = Some(resolved.options(1).plan(registry)?.shapes[0].voters);
+            let usual = resolved.options(1).plan(registry)?.shapes[0].voters;
+            resolved.nodes = Some(usual.min(NODES));
+            if resolved.options(1).plan(registry).is_err() {
+                resolved.nodes = Some(usual);
+            }
         }
         if resolved.nemesis.is_empty() {
             let is_single = resolved.nodes == Some(1) && resolved.observers == 0;

@@ -1,5 +1,6 @@
 //! The plan of a comparison: every run, resolved before the first begins.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use splitbrain_nemesis::schedule::{FaultKind, Intervals};
@@ -488,7 +489,8 @@ fn every_mode_is_known(entrants: &[Entrant], text: &str) -> Result<()> {
         })?;
         taking_part.retain(|system| system.name() == owner);
     }
-    let known: Vec<&str> = taking_part.iter().flat_map(|system| mode_names(system)).collect();
+    let known = taking_part.iter().flat_map(|system| mode_names(system));
+    let known = Vec::from_iter(BTreeSet::from_iter(known));
     let list: Vec<&str> = taking_part.iter().map(|system| system.name()).collect();
     let what = format!("read mode of {}", list.join(" and "));
     names::find(&what, name, &known, |known| known).map(drop)

@@ -79,11 +79,11 @@ fn a_nightly_comparison_fails_and_names_the_read_mode_that_became_stale() {
     let workspace = Workspace::new();
     let night = |system: &str, code: i32| {
         let campaign = format!(
-            "name = 'reads'\n[[compare]]\nsystems = ['{system}']\nread-modes = ['read-index', 'follower-local']\n\
+            "name = 'reads'\n[[compare]]\nsystems = ['{system}', 'zab']\nread-modes = ['read-index', 'follower-local', 'quorum']\n\
              scenarios = ['idle-leader']\nnemesis = ['none']\nrate = 100\ntime-limit = '2s'"
         );
         workspace.write("reads.toml", &campaign);
-        let output = workspace.expect("campaign nightly reads.toml --new", code);
+        let output = workspace.expect("campaign nightly reads.toml --new --keep failures", code);
         Vec::from_iter(output.split_whitespace()).join(" ")
     };
     assert_contains(

@@ -46,9 +46,15 @@ impl Trend {
         };
         match (self.changes().is_empty(), self.earlier().is_empty()) {
             (true, true) => "This is the first nightly run with this comparison.".to_owned(),
+            (true, false) if self.latest().comparison.gaps().next().is_some() => {
+                format!("Some cells were not tested. Nothing else has changed since {earlier}.")
+            }
             (true, false) => format!("No guarantee, staleness or cost has changed since {earlier}."),
             (false, true) => "Violated claims:".to_owned(),
-            (false, false) => format!("Changes since {earlier}:"),
+            (false, false) => match self.modes().any(|(id, _)| self.latest().is_violated(id)) {
+                true => format!("Violated claims, and changes since {earlier}:"),
+                false => format!("Changes since {earlier}:"),
+            },
         }
     }
 
@@ -104,7 +110,7 @@ impl Trend {
             let places = if names.is_empty() {
                 names
             } else {
-                format!(", in: {names}")
+                format!(" in these scenarios: {names}")
             };
             let still = if was_violated { "still " } else { "" };
             return vec![format!("it {still}violates its claim ({claim}){places}")];

@@ -227,13 +227,14 @@ impl Trend {
         })
     }
 
-    /// The cells of the earlier nights on which a read mode kept its claim, and the scenario tested it.
+    /// The cells of the earlier nights on which the scenario tested a read mode. A violated claim counts only while it persists.
     fn history<'a>(
         &'a self,
         id: ModeId<'_>,
         scenario: &str,
     ) -> Vec<(Severity, &'a NightlyComparison, &'a Cell)> {
-        let nights = self.earlier().iter().filter(|it| !it.is_violated(id));
+        let persists = self.latest().is_violated(id);
+        let nights = self.earlier().iter().filter(|it| persists || !it.is_violated(id));
         nights.filter_map(|night| tested(night, id, scenario)).collect()
     }
 
@@ -250,7 +251,7 @@ impl Trend {
         })
     }
 
-    /// The latest comparison, with the worst result of all nights in each cell.
+    /// The latest comparison, with the worst result of all nights in each cell that it has tested.
     #[must_use]
     pub fn accumulated(&self) -> Comparison {
         let mut all = self.latest().comparison.clone();
@@ -258,6 +259,7 @@ impl Trend {
             for scenario in &mut all.scenarios {
                 let mut cells = scenario.cells.iter_mut();
                 let own = cells.find(|it| it.contestant == mode.contestant && it.read_mode == id.name);
+                let own = own.filter(|it| it.outcome != Outcome::NotTested);
                 if let Some((own, Evidence { cell, .. })) = own.zip(self.evidence(id, &scenario.name)) {
                     // The measurements remain those of the latest night.
                     *own = Cell {

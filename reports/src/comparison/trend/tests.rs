@@ -85,6 +85,16 @@ fn a_rare_anomaly_stays_in_the_matrix_and_is_a_change_only_once() {
 }
 
 #[test]
+fn a_cell_that_was_not_tested_does_not_look_unchanged() {
+    let trend = trend(&[Outcome::Held, Outcome::NotTested]);
+    assert_eq!(
+        trend.accumulated().scenarios[0].cells[0].outcome,
+        Outcome::NotTested
+    );
+    assert!(trend.headline().starts_with("Some cells were not tested."));
+}
+
+#[test]
 fn an_anomaly_has_disappeared_only_if_it_was_steady() {
     use Outcome::{Allowed, Held};
     assert_eq!(sentences(&trend(&[Allowed, Allowed, Held])), [""; 0]);
@@ -92,12 +102,18 @@ fn an_anomaly_has_disappeared_only_if_it_was_steady() {
 }
 
 #[test]
-fn a_violation_counts_only_on_its_own_night() {
+fn a_violation_counts_only_while_it_persists() {
     use Outcome::{Held, Violation};
     assert_eq!(
         sentences(&trend(&[Held, Violation])),
-        ["kv@2 sync: it violates its claim (sequential), in: idle leader."]
+        ["kv@2 sync: it violates its claim (sequential) in these scenarios: idle leader."]
     );
+    let cell = trend(&[Held, Violation, Violation])
+        .rows()
+        .remove(0)
+        .cells
+        .remove(0);
+    assert_eq!((&*cell.detail, cell.has_changed), ("2 of 3 nights", false));
     let fixed = trend(&[Held, Violation, Held]);
     assert_eq!(
         sentences(&fixed),

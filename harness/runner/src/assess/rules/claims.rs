@@ -2,7 +2,7 @@
 
 use splitbrain_check::OpKind;
 use splitbrain_checker::consistency::Consistency;
-use splitbrain_reports::assessment::{Finding, Gap, MissedWrites};
+use splitbrain_reports::assessment::{Finding, Gap, Limit, MissedWrites};
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, JOINT};
 
 use crate::assess::names::UNDECIDED;
@@ -23,7 +23,23 @@ pub(super) fn check(run: &Recording) -> Vec<Outcome> {
         .cloned()
         .map(Outcome::Claim)
         .chain(findings)
+        .chain(hidden_rules(claims))
         .collect()
+}
+
+/// A workload's check that ends at its first violation says nothing about its other rules.
+fn hidden_rules(claims: &[Claim]) -> Option<Outcome> {
+    claims
+        .iter()
+        .flat_map(|it| &it.rules)
+        .find(|it| !it.hides_no_rule)?;
+    let detail = "the workload's `check` returned one violation, which hides those of any later rules";
+    let advice = "use `yield` instead of `return`".to_owned();
+    Some(Outcome::Limit(Limit::of_run(
+        "hidden-rules",
+        detail,
+        Some(advice),
+    )))
 }
 
 pub(super) fn check_decided(run: &Recording) -> Vec<Outcome> {

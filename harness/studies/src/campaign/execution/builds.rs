@@ -272,7 +272,7 @@ fn current(unit: &Unit, label: Option<&str>, registry: &Registry) -> Build {
     build.label = label.map(str::to_owned);
     // It is a part of the same program as its system.
     if let Some(mutant) = target.0.iter().find_map(|word| word.strip_prefix(MUTANT)) {
-        build.version = Some(format!("with the mutant {mutant}"));
+        build.version = Some(format!("mutant {}", mutant.rsplit('/').next().unwrap_or(mutant)));
     }
     build
 }

@@ -227,19 +227,11 @@ pub(crate) fn results(unit: &Unit, child: &Finished) -> Option<RunResults> {
     let has_only_incomplete_runs = record.complete_runs == 0 && record.incomplete_runs > 0;
     if unit.is_optional && child.duration < SHORT_HUNT && !has_only_incomplete_runs {
         let gaps = assessment.gaps.extract_if(.., |it| it.run.is_none());
-        let gaps = missing
-            .take()
-            .map(|it| Gap::new("evidence", it, None))
-            .into_iter()
-            .chain(gaps);
-        let limits = Vec::from_iter(gaps.map(|gap| {
-            let detail = format!(
-                "the short hunt after the comparison lacks evidence: {}",
-                gap.detail
-            );
-            Limit::of_run(&format!("short-hunt-{}", gap.name), detail, gap.advice)
-        }));
-        assessment.limits.extend(limits);
+        let details = Vec::from_iter(missing.take().into_iter().chain(gaps.map(|it| it.detail)));
+        let detail = format!("its short hunt lacks evidence: {}", details.join(" "));
+        assessment
+            .limits
+            .extend((!details.is_empty()).then(|| Limit::of_run("short-hunt", detail, None)));
     }
     let (verdict, reason) = match (&record.found, record.failed.first()) {
         (Some(found), _) => (RunVerdict::Violation, found.reason.clone()),

@@ -387,7 +387,10 @@ impl<'a, 'b> Shard<'a, 'b> {
             Keep::Failures => self.directory.store(unit),
             Keep::All | Keep::Newest(_) => self.directory.runs(),
         };
-        compaction::collect(&compacted, self.options.keep)?;
+        // The runs of a comparison are stored under its first unit.
+        if compacted.is_dir() {
+            compaction::collect(&compacted, self.options.keep)?;
+        }
         Ok(record)
     }
 

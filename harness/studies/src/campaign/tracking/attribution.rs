@@ -3,6 +3,7 @@
 //! A finding belongs to the bug that has its symptom, unless the evidence [rules that bug out](Bug::is_ruled_out). Violations
 //! of consistency are one bug if they begin in the same build, or if one test shows them in turn.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use splitbrain_reports::build::Build;
@@ -96,6 +97,8 @@ impl Ledger {
                 (it.occurrence.suspects.len(), it.occurrence.preceding.len()),
             )
         });
+        // One run can show a bug in several read modes.
+        let mut counted = BTreeSet::new();
         for seen in &all {
             let at = self
                 .find(seen.clues())
@@ -110,6 +113,9 @@ impl Ledger {
                 }
             }
             self.add_observation(context, seen, at);
+            if counted.insert((at, std::ptr::from_ref(seen.found))) {
+                self.bugs[at].count_run();
+            }
         }
     }
 

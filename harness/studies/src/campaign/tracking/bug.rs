@@ -294,6 +294,9 @@ impl Bug {
             }
             None => {}
         }
+    }
+
+    pub(super) fn count_run(&mut self) {
         (self.runs, self.tonight.runs) = (self.runs + 1, self.tonight.runs + 1);
     }
 

@@ -62,6 +62,9 @@ pub(crate) struct Entry {
     /// The text that selects it among the bugs of that run.
     #[serde(skip)]
     selector: String,
+    /// Whether it is one of the rules of a workload, of which a run can violate several.
+    #[serde(skip)]
+    is_rule: bool,
     /// The command that runs its reproducer without that directory.
     #[serde(skip)]
     command: Option<String>,
@@ -132,6 +135,7 @@ impl Entry {
             run: None,
             command: bug.reproducers.iter().find_map(|it| it.command_line()),
             selector: bug.selector.clone(),
+            is_rule: bug.identity.symptom.rule_name().is_some(),
             reproduce: None,
             bisect: None,
             acknowledged: None,
@@ -153,7 +157,11 @@ impl Entry {
     /// Sets the directory of its example, and the commands that name it.
     pub(crate) fn set_run(&mut self, run: Option<PathBuf>) {
         let path = run.as_ref().map(|it| it.display().to_string());
-        self.reproduce = path.as_deref().map(rerun::repro).or(self.command.clone());
+        let repro = |run| match self.is_rule {
+            true => format!("{} --bug {}", rerun::repro(run), quoted(&self.selector)),
+            false => rerun::repro(run),
+        };
+        self.reproduce = path.as_deref().map(repro).or(self.command.clone());
         let is_wanted = self.state < State::Open && self.first_bad_build != Build::default();
         self.bisect = path.filter(|_| is_wanted && self.has_earlier_build).map(|run| {
             let [good, bad] =
@@ -330,7 +338,10 @@ fn status(bug: &Bug) -> String {
             "Seen in {} of this nightly run; {rate}.",
             plural(tonight.runs, "run")
         ),
-        (_, Some(problem)) if !tonight.is_conclusive() => format!("Its replays were inconclusive: {problem}"),
+        (_, Some(problem)) if !tonight.is_conclusive() => format!(
+            "Its replays were inconclusive: {}.",
+            problem.trim_end_matches('.')
+        ),
         _ if tonight.is_present() => {
             format!("Not seen in this nightly run, but this build has shown it; {rate}.")
         }
