@@ -456,10 +456,11 @@ impl Assessment {
             if findings[..at].iter().any(|other| is_alike(&other)) {
                 continue;
             }
+            let what = if finding.hides_no_rule { "rule" } else { "claim" };
             parts.push(match findings[at + 1..].iter().filter(is_alike).count() {
                 0 => finding.sentence(),
-                1 => format!("{} (1 more claim is violated)", finding.sentence()),
-                more => format!("{} ({more} more claims are violated)", finding.sentence()),
+                1 => format!("{} (1 more {what} is violated)", finding.sentence()),
+                more => format!("{} ({more} more {what}s are violated)", finding.sentence()),
             });
         }
         let findings = (!parts.is_empty()).then(|| parts.join("; also, "));

@@ -30,6 +30,9 @@ use crate::trials::status::roughly;
 use crate::trials::{Finished, Priority, Trials};
 use crate::utc::Utc;
 
+/// How often the progress is shown during a comparison, which can take many minutes.
+const COMPARISON_PROGRESS: Duration = Duration::from_mins(1);
+
 /// After a new bug, planned tests leave this part of the budget for its investigation.
 const RESERVED_PART: u32 = 4;
 
@@ -135,6 +138,12 @@ impl<'a, 'b> Shard<'a, 'b> {
         self.trials.running() < if is_exclusive { 1 } else { self.jobs }
     }
 
+    fn is_comparing(&self) -> bool {
+        self.since
+            .keys()
+            .any(|at| self.plan.units[*at].compared.is_some())
+    }
+
     fn fits(&self, unit: &Unit) -> bool {
         if unit.is_open_ended() {
             return self.hunt_time() >= HUNT_MIN;
@@ -177,8 +186,16 @@ impl<'a, 'b> Shard<'a, 'b> {
                 }
             }
             self.show_progress();
-            let Some((ended, child)) = self.trials.next(Duration::MAX) else {
+            if self.trials.running() == 0 {
                 break;
+            }
+            let timeout = if self.is_comparing() {
+                COMPARISON_PROGRESS
+            } else {
+                Duration::MAX
+            };
+            let Some((ended, child)) = self.trials.next(timeout) else {
+                continue;
             };
             self.since.remove(&ended.place);
             if let Err(failed) = child.and_then(|child| self.keep(ended, &child, registry)) {
@@ -409,8 +426,15 @@ impl<'a, 'b> Shard<'a, 'b> {
     }
 
     fn show_progress(&mut self) {
-        if self.units_left().any(Unit::is_open_ended) {
-            let estimate = format!("about {} left", roughly(self.trials.left()));
+        let is_late = self.is_comparing() && self.trials.left().is_zero();
+        if is_late || self.units_left().any(Unit::is_open_ended) {
+            let estimate = match is_late {
+                true => format!(
+                    "{} so far; the comparison continues beyond the budget",
+                    roughly(self.trials.elapsed())
+                ),
+                false => format!("about {} left", roughly(self.trials.left())),
+            };
             return self
                 .progress
                 .show(self.trials.running(), self.queue.len(), &estimate);

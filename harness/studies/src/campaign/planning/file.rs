@@ -307,6 +307,12 @@ impl CampaignFile {
     pub fn parse(text: &str) -> Result<Self> {
         let usage = |error: toml::de::Error| Failure::Usage(error.to_string().trim_end().to_owned());
         let table: toml::Table = text.parse().map_err(usage)?;
+        let is_single = |name: &&str| table.get(*name).is_some_and(toml::Value::is_table);
+        if let Some(name) = ["compare", "hunt", "matrix"].into_iter().find(is_single) {
+            return Err(Failure::Usage(format!(
+                "[{name}] is a single table, but a campaign has a list of them; write [[{name}]]"
+            )));
+        }
         let file: Self = toml::from_str(text).map_err(usage)?;
         for matrix in tables(&table, "matrix") {
             check_run_options(matrix)?;
@@ -448,5 +454,10 @@ mod tests {
             let message = rejected(text);
             assert!(message.contains(expected), "{text}: {message}");
         }
+    }
+
+    #[test]
+    fn a_single_table_is_rejected_with_its_fix() {
+        assert!(rejected("name = 'x'\n[compare]\nsystems = ['raft']").ends_with("write [[compare]]"));
     }
 }

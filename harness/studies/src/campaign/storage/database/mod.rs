@@ -379,7 +379,8 @@ fn text(value: &impl serde::Serialize) -> String {
 
 fn no_runs(name: &str) -> Failure {
     Failure::Usage(format!(
-        "{name} has no nightly runs yet; add them with `splitbrain campaign merge DIR... -o {name}`"
+        "{name} has no nightly runs yet; if `campaign nightly` was interrupted, run it again, and otherwise add them with \
+         `splitbrain campaign merge DIR... -o {name}`"
     ))
 }
 
