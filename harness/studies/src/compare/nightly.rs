@@ -18,10 +18,12 @@ use crate::units::Span;
 /// The load of bundled systems. They fail over at once, and without a rate they would saturate the host.
 const BUNDLED_TIME_LIMIT: Span = Span::seconds(8);
 const BUNDLED_RATE: u32 = 400;
+/// The rate of servers that have none of their own. A saturated host gives no latencies or failover times to plot.
+const SERVER_RATE: u32 = 100;
 /// The smallest cluster that survives a fault.
 const NODES: u16 = 3;
 /// About what a run takes beyond its load: for a bundled system, and for a server.
-const OVERHEADS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(8)];
+const OVERHEADS: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(11)];
 
 /// A table `[[compare]]` of a campaign file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +78,15 @@ impl NightlyOptions {
             let is_single = resolved.nodes == Some(1) && resolved.observers == 0;
             let kinds = &["partition", "kill"][usize::from(is_single)..];
             resolved.nemesis = kinds.iter().map(|it| (*it).to_owned()).collect();
+        }
+        if resolved
+            .options(1)
+            .plan(registry)?
+            .runs
+            .iter()
+            .all(|it| it.test.load.rate.is_none())
+        {
+            resolved.rate = Some(SERVER_RATE);
         }
         let duration = duration(&resolved.options(1).plan(registry)?)?;
         Ok((resolved, duration))
