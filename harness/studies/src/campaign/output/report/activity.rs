@@ -44,7 +44,7 @@ impl Activity {
         for event in events {
             match event {
                 Event::Runs { unit, runs } => {
-                    new.runs.entry(unit.clone()).or_default().extend_from_slice(runs)
+                    new.runs.entry(unit.clone()).or_default().extend_from_slice(runs);
                 }
                 // If a comparison ran twice, a violation counts, or else the more complete result.
                 Event::Compared {
