@@ -479,14 +479,6 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_run_without_faults_is_tried_first() {
-        let (_, shrinker) = without_end(|_| 1.0, 1);
-        let first = &shrinker.bench.steps[1];
-        assert_eq!((first.change.as_str(), first.taken), ("without faults", true));
-        assert_eq!(faults(&shrinker.best.setup), 0);
-    }
-
-    #[test]
     fn a_budget_that_ends_the_search_is_used() {
         let needs: Rate = |setup| f64::from(u8::from(faults(setup) >= 2));
         for seconds in (200..600).step_by(50) {

@@ -256,6 +256,34 @@ mod tests {
     }
 
     #[test]
+    fn the_run_without_faults_is_tried_first() {
+        let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
+        let stored = Stored {
+            path: "absent".into(),
+            as_played: test.faults.schedule.clone(),
+            results: crate::samples::run(&[]),
+            test,
+        };
+        for same_nodes in [false, true] {
+            let (bugs, mut bench) = ([bug(&target("log", "lost-write"))], bench(|_| 1.0, 1));
+            let chosen = choose(&candidates(&stored, same_nodes), &bugs, &mut bench);
+            assert!(
+                chosen
+                    .ok()
+                    .flatten()
+                    .unwrap()
+                    .measured
+                    .best
+                    .setup
+                    .schedule()
+                    .events
+                    .is_empty()
+            );
+            assert_eq!(bench.steps.len(), 1);
+        }
+    }
+
+    #[test]
     fn a_part_that_sometimes_fails_gets_more_repetitions() {
         let test = configure(Options::from_command(WHOLE).unwrap(), &Registry::default()).unwrap();
         let whole = Setup::new(&test, test.faults.schedule.clone());

@@ -45,18 +45,7 @@ const WORTH_SLOWER: f64 = 0.75;
 impl Shrinker {
     /// Makes the run smaller until nothing known does; whether that is so.
     pub(super) fn shrink(&mut self) -> Result<bool, Stop> {
-        let keeps_load = self.best.setup.is_repeated() && self.best.setup.has_triggers();
-        // A long run has passed once without faults already. It is tried again when it is shorter.
-        let is_short = self.best.setup.time_limit() <= LONG_RUN;
-        if let Some(setup) = self
-            .best
-            .setup
-            .without_faults()
-            .filter(|_| is_short || keeps_load)
-        {
-            self.fails("without faults", &setup)?;
-        }
-        if keeps_load {
+        if self.best.setup.is_repeated() && self.best.setup.has_triggers() {
             return self.shrink_repeated();
         }
         for _ in 0..ROUNDS_MAX {
@@ -93,6 +82,9 @@ impl Shrinker {
 
     /// Removes only faults from a repeated schedule. Its triggers count messages and syncs, so another load would move them.
     fn shrink_repeated(&mut self) -> Result<bool, Stop> {
+        if let Some(setup) = self.best.setup.without_faults() {
+            self.fails("without faults", &setup)?;
+        }
         if self.fresh.is_none() {
             self.taken.push(self.best.setup.clone());
             self.confirm()?;
