@@ -353,7 +353,7 @@ impl Session for MariaDbConn {
         self.padding
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
+    async fn begin(&mut self, read_mode: &str, _is_read_only: bool) -> Result<(), StatementError> {
         let level = level(read_mode);
         if self.level != Some(level) {
             self.execute_statement(&format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}"))

@@ -323,8 +323,10 @@ impl Session for PostgreSqlConn {
         self.commit_lock.clone()
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
-        self.execute_statement(&format!("BEGIN ISOLATION LEVEL {}", level(read_mode)))
+    async fn begin(&mut self, read_mode: &str, is_read_only: bool) -> Result<(), StatementError> {
+        // At SERIALIZABLE, the server applies other rules to a transaction that is declared so, and aborts fewer writers.
+        let access = if is_read_only { " READ ONLY" } else { "" };
+        self.execute_statement(&format!("BEGIN ISOLATION LEVEL {}{access}", level(read_mode)))
             .await
     }
 

@@ -43,7 +43,7 @@ pub(super) trait Session {
     }
 
     /// Begins a transaction of the level that this read mode names.
-    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError>;
+    async fn begin(&mut self, read_mode: &str, is_read_only: bool) -> Result<(), StatementError>;
 
     /// Reads the row with this name, if it exists.
     async fn read(&mut self, name: &str) -> Result<Option<String>, StatementError>;
@@ -243,7 +243,7 @@ async fn execute_steps(
     steps: &[Step],
 ) -> Result<Vec<Content>, RequestFailure> {
     session
-        .begin(read_mode)
+        .begin(read_mode, steps.iter().all(|step| matches!(step, Step::Read(_))))
         .await
         .map_err(RequestFailure::before_commit)?;
     let mut results = Vec::with_capacity(steps.len());

@@ -82,10 +82,10 @@ async fn commands_sent(read_mode: &str) -> String {
     );
     let connected = MariaDbConn::connect(&account, Endpoint { node, addr, timeout });
     let mut client = connected.await.unwrap();
-    client.begin(read_mode).await.unwrap();
+    client.begin(read_mode, false).await.unwrap();
     client.append("a", "1").await.unwrap();
     client.commit().await.unwrap();
-    client.begin(read_mode).await.unwrap();
+    client.begin(read_mode, false).await.unwrap();
     client.write("b", "2").await.unwrap();
     client.read("a").await.unwrap();
     client.commit().await.unwrap();

@@ -38,7 +38,7 @@ impl Session for Rows {
         self.commit_lock.clone()
     }
 
-    async fn begin(&mut self, read_mode: &str) -> Result<(), StatementError> {
+    async fn begin(&mut self, read_mode: &str, _is_read_only: bool) -> Result<(), StatementError> {
         self.levels.push(read_mode.to_owned());
         self.open = self.held.clone();
         Ok(())
