@@ -1,8 +1,8 @@
 //! Decides which of the threads that reach a breakpoint are stalled.
 //!
 //! A process has one stall at a time: a stalled thread of a Go or Tokio program occupies one of few workers. A gap after each
-//! stall lets the program catch up. Code that runs rarely cannot wait for its turn, so it may interrupt another stall or a
-//! gap, a few times in a row.
+//! stall lets the program catch up. Code that runs rarely cannot wait for its turn, so it may interrupt a short stall or a
+//! gap, a few times in a row. It never interrupts a full stall, whose race may need that very code to complete.
 //!
 //! Most races need only one other request during the stall, so most stalls at hot sites are short. The others need a background
 //! task or a crash, so half of the time belongs to full stalls.
@@ -17,7 +17,7 @@ use crate::protocol::{Location, Order, Stall};
 const SHORT_DIVISOR: u32 = 10;
 /// A gap lasts this part of a stall.
 const GAP_DIVISOR: u32 = 4;
-/// A site is rare if it was armed for this many times the duration of a full stall.
+/// A site is rare if it was armed for this many times the duration of a full stall, without getting one.
 const RARE_STALLS: u32 = 5;
 /// How many stalls at rare sites can follow each other without a gap.
 const STREAK_MAX: u32 = 8;
@@ -33,12 +33,18 @@ pub(crate) struct Candidate {
     pub(crate) waited: Duration,
 }
 
+/// What happens to a candidate.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Admission {
+    pub(crate) is_stalled: bool,
+    pub(crate) is_rare: bool,
+}
+
 struct Active {
     process: Pid,
     thread: Pid,
     since: Instant,
     time: Duration,
-    is_rare: bool,
     /// Its index in `stalls`.
     index: usize,
 }
@@ -82,8 +88,8 @@ impl Pace {
         self.has_room(process) && self.gap_end.is_none_or(|end| end <= now)
     }
 
-    /// Stalls the thread if it has its turn, and returns whether it has.
-    pub(crate) fn admit(&mut self, candidate: Candidate, now: Instant) -> bool {
+    /// Stalls the thread if it has its turn.
+    pub(crate) fn admit(&mut self, candidate: Candidate, now: Instant) -> Admission {
         let Candidate {
             process,
             thread,
@@ -96,7 +102,10 @@ impl Pace {
         } else if is_rare && self.streak < STREAK_MAX && self.make_room(process, now) {
             self.streak += 1;
         } else {
-            return false;
+            return Admission {
+                is_stalled: false,
+                is_rare,
+            };
         }
         let time = if is_rare {
             self.order.time
@@ -108,7 +117,6 @@ impl Pace {
             thread,
             since: now,
             time,
-            is_rare,
             index: self.stalls.len(),
         });
         self.stalls.push(Stall {
@@ -116,7 +124,10 @@ impl Pace {
             duration: Duration::ZERO,
             at,
         });
-        true
+        Admission {
+            is_stalled: true,
+            is_rare,
+        }
     }
 
     /// The duration of the next stall at a hot site. There are few named sites, so each of those gets full stalls.
@@ -130,12 +141,13 @@ impl Pace {
         self.order.time / if is_full { 1 } else { SHORT_DIVISOR }
     }
 
-    /// Ends a stall at a hot site if that is necessary, and returns whether there is room.
+    /// Ends a short stall if that is necessary, and returns whether there is room.
     fn make_room(&mut self, process: Pid, now: Instant) -> bool {
+        let is_short = |it: &&Active| it.time < self.order.time;
         let own = self.active.iter().find(|it| it.process == process);
-        let yielding = own.or_else(|| self.active.iter().find(|it| !it.is_rare));
+        let yielding = own.or_else(|| self.active.iter().find(is_short));
         if let Some(thread) = yielding
-            .filter(|it| !it.is_rare && !self.has_room(process))
+            .filter(|it| is_short(it) && !self.has_room(process))
             .map(|it| it.thread)
         {
             self.end(now, |_, other| other == thread);
@@ -211,11 +223,15 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_site_interrupts_a_hot_one_but_not_a_rare_one() {
-        assert_eq!(
-            durations_ms([(0, HOT_MS), (30, RARE_MS), (60, RARE_MS)]),
-            [30, 100]
-        );
+    fn a_rare_site_interrupts_a_short_stall_but_not_a_full_one() {
+        let hits = [
+            (0, HOT_MS),
+            (30, RARE_MS),
+            (130, HOT_MS),
+            (135, RARE_MS),
+            (160, RARE_MS),
+        ];
+        assert_eq!(durations_ms(hits), [100, 5, 100]);
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! A program that a process has executed. Its forks share it.
 
 use std::io;
-use std::sync::Arc;
 
 use nix::unistd::Pid;
 use rand_chacha::ChaCha8Rng;
@@ -10,6 +9,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use crate::image::Image;
 use crate::process::{self, BREAKPOINT, Mapped, Memory};
 use crate::protocol::Order;
+use crate::rotation::Sites;
 
 /// The file names of shells, which only start the programs of a node.
 pub const SHELLS: [&str; 7] = ["sh", "ash", "bash", "dash", "ksh", "zsh", "busybox"];
@@ -84,7 +84,7 @@ impl Native {
     }
 
     /// The keys of the sites of an order, shuffled.
-    pub(crate) fn sites(&self, order: &Order) -> Arc<[u64]> {
+    pub(crate) fn sites(&self, order: &Order) -> Sites {
         let of_image = |(index, it): (u64, &Mapped)| {
             it.image
                 .sites(&order.sites)
@@ -96,6 +96,10 @@ impl Native {
         for last in 1..sites.len() {
             sites.swap(last, rng.next_u64() as usize % (last + 1));
         }
-        sites.into()
+        let (after_synchronization, others): (Vec<u64>, Vec<u64>) = sites.into_iter().partition(|key| {
+            let (mapped, site) = self.resolve(*key);
+            mapped.image.follows_synchronization(site)
+        });
+        [after_synchronization.into(), others.into()]
     }
 }

@@ -1,127 +1,141 @@
-//! The order in which the sites of a process are armed. Each site gets one stall before any gets a second.
+//! The turns of a process's sites. Few sites follow a synchronization, but most races begin at one, because the program
+//! has just released a lock or published a value. Those have their own cycle, which gets every second turn.
 
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The most sites in one batch. It bounds how many an idle process accumulates.
-const BATCH_MAX: usize = 64;
+use crate::cycle::Cycle;
+use crate::pace::Admission;
+
+/// The keys of the sites that follow a synchronization, and those of the others.
+pub(crate) type Sites = [Arc<[u64]>; 2];
 
 #[derive(Default)]
 pub(crate) struct Rotation {
-    /// The keys of all sites, shuffled. The processes of a program share them, and begin at different positions.
-    sites: Arc<[u64]>,
-    first: usize,
-    /// How many of them have been armed, and how many of those have been reached.
-    tried: usize,
-    reached: usize,
-    /// When each armed site was armed, and whether it had been reached before.
-    armed: HashMap<u64, (Instant, bool)>,
-    /// The sites that were armed in an earlier process, and never reached.
-    inherited: Vec<u64>,
-    /// The sites that were reached, but had no stall.
-    passed: VecDeque<u64>,
-    /// The sites that had a stall.
-    stalled: VecDeque<u64>,
+    cycles: [Cycle; 2],
+    turn: usize,
 }
 
 impl Rotation {
-    pub(crate) fn new(sites: Arc<[u64]>, seed: u64) -> Self {
+    /// `seed` chooses where the cycles begin.
+    pub(crate) fn new(sites: &Sites, seed: u64) -> Self {
         Self {
-            first: seed as usize % sites.len().max(1),
-            sites,
-            ..Self::default()
+            cycles: sites.clone().map(|sites| Cycle::new(sites, seed)),
+            turn: 0,
         }
     }
 
-    pub(crate) fn is_of(&self, sites: &Arc<[u64]>) -> bool {
-        Arc::ptr_eq(&self.sites, sites)
+    pub(crate) fn is_of(&self, sites: &Sites) -> bool {
+        self.cycles
+            .iter()
+            .zip(sites)
+            .all(|(cycle, sites)| cycle.is_of(sites))
     }
 
-    /// Prepares it for another process. If each restart began a new rotation, the same few sites would get all stalls.
-    pub(crate) fn release(mut self) -> Self {
-        for (site, (_, is_known)) in self.armed.drain() {
-            match is_known {
-                true => self.passed.push_back(site),
-                false => self.inherited.push(site),
-            }
+    /// Prepares it for another process.
+    pub(crate) fn release(self) -> Self {
+        Self {
+            cycles: self.cycles.map(Cycle::release),
+            turn: self.turn,
         }
-        self
     }
 
-    /// The sites to arm next, of which about one will be reached.
-    pub(crate) fn next_batch(&mut self, now: Instant) -> Vec<u64> {
-        let mut batch = self
-            .inherited
-            .split_off(self.inherited.len().saturating_sub(BATCH_MAX));
-        self.armed.extend(batch.iter().map(|site| (*site, (now, false))));
-        batch.extend(self.next_in_turn(now));
-        batch
-    }
-
-    fn next_in_turn(&mut self, now: Instant) -> Vec<u64> {
-        let untried = self.sites.len() - self.tried;
-        let known = self.passed.pop_front();
-        if let Some(site) = known.or_else(|| self.stalled.pop_front_if(|_| untried == 0)) {
-            self.armed.insert(site, (now, true));
-            return vec![site];
+    /// The sites to arm next, of which about one will be reached soon. `time` is the duration of a full stall.
+    pub(crate) fn next_batch(&mut self, now: Instant, time: Duration) -> Vec<u64> {
+        if !self.cycles[1 - self.turn].is_empty() {
+            self.turn = 1 - self.turn;
         }
-        let count = ((self.tried + 1) / (self.reached + 1))
-            .clamp(1, BATCH_MAX)
-            .min(untried);
-        let positions = (self.first + self.tried..).take(count);
-        let batch = Vec::from_iter(positions.map(|position| self.sites[position % self.sites.len()]));
-        self.armed.extend(batch.iter().map(|site| (*site, (now, false))));
-        self.tried += count;
-        batch
+        self.cycles[self.turn].next_batch(now, time)
     }
 
     /// How long a site has been armed; `None` if this rotation has not armed it, or another thread has reached it first.
     pub(crate) fn waited(&self, site: u64, now: Instant) -> Option<Duration> {
-        self.armed.get(&site).map(|(since, _)| now.duration_since(*since))
+        self.cycles.iter().find_map(|it| it.waited(site, now))
     }
 
     /// Drops an armed site, because it is in the code of another process.
     pub(crate) fn forget(&mut self, site: u64) {
-        self.armed.remove(&site);
+        self.cycles.iter_mut().for_each(|it| it.forget(site));
     }
 
     /// Queues a site that was reached.
-    pub(crate) fn requeue(&mut self, site: u64, was_stalled: bool) {
-        if let Some((_, is_known)) = self.armed.remove(&site) {
-            self.reached += usize::from(!is_known);
-            let queue = if was_stalled {
-                &mut self.stalled
-            } else {
-                &mut self.passed
-            };
-            queue.push_back(site);
-        }
+    pub(crate) fn requeue(&mut self, site: u64, admission: Admission, now: Instant) {
+        self.cycles
+            .iter_mut()
+            .for_each(|it| it.requeue(site, admission, now));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use nix::unistd::Pid;
 
     use super::*;
+    use crate::pace::{Candidate, Pace};
+    use crate::protocol::{Location, Order};
+
+    const TIME: Duration = Duration::from_millis(100);
+
+    /// The stalls at each site in two minutes. Sites 0 to 19 run every millisecond, and 20 to 59 in a periodic task.
+    fn stalls(after_synchronization: u64, period_ms: u64) -> [u32; 60] {
+        let sites = [0..after_synchronization, after_synchronization..2_000].map(Iterator::collect);
+        let (mut rotation, mut stalls) = (Rotation::new(&sites, 7), [0; 60]);
+        let mut pace = Pace::new(Order {
+            sites: Vec::new(),
+            time: TIME,
+            seed: 0,
+        });
+        let (process, background, start) = (Pid::from_raw(1), Pid::from_raw(2), Instant::now());
+        let mut task = 0..0;
+        for ms in 0..120_000 {
+            let now = start + Duration::from_millis(ms);
+            pace.expire(now);
+            if pace.is_open(process, now) {
+                rotation.next_batch(now, TIME);
+            }
+            if task.is_empty() && ms % period_ms == 0 {
+                task = 20..60;
+            }
+            let is_held = pace.threads().any(|it| it == background);
+            let mut is_stalled = |thread, site: u64| {
+                rotation.waited(site, now).is_some_and(|waited| {
+                    let at = Location::Thread(String::new());
+                    let admission = pace.admit(
+                        Candidate {
+                            process,
+                            thread,
+                            at,
+                            waited,
+                        },
+                        now,
+                    );
+                    stalls[site as usize] += u32::from(admission.is_stalled);
+                    rotation.requeue(site, admission, now);
+                    admission.is_stalled
+                })
+            };
+            let _ = is_held || task.any(|site| is_stalled(background, site));
+            (0..20).for_each(|site| _ = is_stalled(process, site));
+        }
+        stalls
+    }
 
     #[test]
-    fn a_rare_site_is_stalled_as_often_as_a_hot_one() {
-        // Of 5,000 sites, 100 run at every step, and 10 at every 50th step.
-        let (mut rotation, now) = (Rotation::new((0..5_000).collect(), 7), Instant::now());
-        let mut stalls = BTreeMap::<u64, u32>::new();
-        for step in 0..5_000 {
-            rotation.next_batch(now);
-            let rare = (1..5_000).step_by(500).filter(|_| step % 50 == 0);
-            let mut executed = Vec::from_iter(rare.chain((0..5_000).step_by(50)));
-            executed.retain(|site| rotation.waited(*site, now).is_some());
-            for (index, site) in executed.into_iter().enumerate() {
-                *stalls.entry(site).or_default() += u32::from(index < 8);
-                rotation.requeue(site, index < 8);
-            }
+    fn each_site_of_a_periodic_task_is_stalled_beside_hot_code() {
+        for period_ms in [70, 300, 1_000, 3_000] {
+            let stalls = stalls(0, period_ms);
+            let (hot, periodic) = stalls.split_at(20);
+            assert!(
+                hot.iter().all(|it| *it > 50) && periodic.iter().all(|it| *it >= 3),
+                "{period_ms}: {stalls:?}"
+            );
         }
-        let (least, most) = (stalls.values().min().unwrap(), stalls.values().max().unwrap());
-        assert!(stalls.len() == 110 && *least * 3 > *most, "{stalls:?}");
+    }
+
+    #[test]
+    fn the_sites_after_a_synchronization_get_half_of_the_stalls() {
+        let stalls = stalls(2, u64::MAX);
+        let [after, others] = [&stalls[..2], &stalls[2..20]].map(|it| it.iter().sum::<u32>());
+        assert!(after.abs_diff(others) < others / 10, "{stalls:?}");
     }
 }

@@ -1,11 +1,10 @@
 //! The rotations of a node's programs. They continue in the next fault, and after a restart.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use crate::program::Native;
 use crate::protocol::Order;
-use crate::rotation::Rotation;
+use crate::rotation::{Rotation, Sites};
 
 /// How many rotations of exited processes a program keeps for new ones.
 const SPARES_MAX: usize = 8;
@@ -13,7 +12,7 @@ const SPARES_MAX: usize = 8;
 struct Selection {
     /// The names in the last order, and their sites.
     names: Vec<String>,
-    sites: Arc<[u64]>,
+    sites: Sites,
     spares: Vec<Rotation>,
 }
 
@@ -34,7 +33,7 @@ impl Rotations {
             *selection = select();
         }
         if !rotation.is_of(&selection.sites) {
-            let new = || Rotation::new(Arc::clone(&selection.sites), seed);
+            let new = || Rotation::new(&selection.sites, seed);
             *rotation = selection.spares.pop().unwrap_or_else(new);
         }
     }

@@ -16,7 +16,7 @@ use crate::workload::Random;
 /// The load runs this long before and after the stalls.
 const MARGIN_MS: u64 = 500;
 /// A few times the duration of a transaction. A longer stall soon blocks all others on the locks of its own.
-const TRANSACTION_MS: u64 = 10;
+const TRANSACTION_MS: u64 = 5;
 
 /// Stalls under many requests for few keys. `turn` counts these runs.
 pub(super) fn contended(field: &Field, turn: u64, load_ms: u64, random: &mut Random) -> Trial {

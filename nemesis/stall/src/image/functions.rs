@@ -10,6 +10,7 @@ use crate::place::short_name;
 /// V8 copies the functions with this prefix to other addresses, where their breakpoints would not be recognized.
 const COPIED_BY_V8: &str = "Builtins_";
 
+#[derive(Clone, Copy)]
 pub(super) struct Function {
     pub(super) start: u64,
     pub(super) end: u64,
@@ -34,7 +35,8 @@ impl Function {
         }
     }
 
-    fn is_excluded(&self) -> bool {
+    /// Whether it gets no breakpoints, because it belongs to Go's standard library or may be copied.
+    pub(super) fn is_excluded(&self) -> bool {
         match self.origin {
             Origin::Go { name, .. } => go::is_standard(name),
             Origin::Symbol(symbol) => symbol.starts_with(COPIED_BY_V8),
@@ -43,7 +45,7 @@ impl Function {
     }
 }
 
-/// The functions in order, without those of Go's standard library. None overlaps another.
+/// The functions in order. None overlaps another.
 pub(super) fn all(elf: &Elf, go: Option<&GoTable>) -> Vec<Function> {
     let mut functions = go.map(GoTable::functions).unwrap_or_default();
     functions.extend(of_symbols(elf));
@@ -61,8 +63,13 @@ pub(super) fn all(elf: &Elf, go: Option<&GoTable>) -> Vec<Function> {
     // The sort is stable, so of two entries for one function, that of the more informative table remains.
     functions.sort_by_key(|it| it.start);
     functions.dedup_by(|later, earlier| later.start < earlier.end);
-    functions.retain(|it| !it.is_excluded());
     functions
+}
+
+/// The one among these ordered functions that contains an address.
+pub(super) fn at(functions: &[Function], address: u64) -> Option<&Function> {
+    let function = functions[..functions.partition_point(|it| it.start <= address)].last()?;
+    (address < function.end).then_some(function)
 }
 
 fn of_symbols(elf: &Elf) -> impl Iterator<Item = Function> {

@@ -4,6 +4,7 @@
 mod debug_info;
 mod functions;
 mod go;
+mod primitives;
 mod sites;
 
 use std::collections::{BTreeSet, HashMap};
@@ -19,6 +20,7 @@ use object::{Architecture, Endianness, Object as _, ObjectSection as _, ObjectSe
 use self::debug_info::DebugInfo;
 use self::functions::{Function, Origin};
 use self::go::GoTable;
+use self::primitives::Primitives;
 use crate::node::lock;
 use crate::place::Place;
 
@@ -45,6 +47,8 @@ struct Code {
     functions: Vec<Function>,
     /// In order.
     sites: Vec<u64>,
+    /// Those that follow a synchronization, in order.
+    after_synchronization: Vec<u64>,
     go: Option<GoTable>,
 }
 
@@ -82,13 +86,21 @@ impl Image {
     fn code(&self) -> &Code {
         self.code.get_or_init(|| {
             let (go, mut sites) = (GoTable::new(&self.elf), Vec::new());
-            let mut functions = functions::all(&self.elf, go.as_ref());
+            let all = functions::all(&self.elf, go.as_ref());
+            let mut functions = Vec::from_iter(all.iter().copied().filter(|it| !it.is_excluded()));
             functions.retain(|function| {
                 let code = self.bytes(function.start, function.end - function.start);
                 let found = code.and_then(|code| sites::find(code, function.start));
                 found.map(|found| sites.extend(found)).is_some()
             });
-            Code { functions, sites, go }
+            let mut primitives = Primitives::new(self, &all);
+            let after_synchronization = sites.iter().filter(|it| primitives.includes(it.follows));
+            Code {
+                functions,
+                after_synchronization: after_synchronization.map(|it| it.address).collect(),
+                sites: sites.iter().map(|it| it.address).collect(),
+                go,
+            }
         })
     }
 
@@ -119,6 +131,11 @@ impl Image {
     /// The same for the first instruction of a function.
     pub(crate) fn is_entry(&self, address: u64) -> bool {
         self.code.get().is_some() && self.function_at(address).is_some_and(|it| it.start == address)
+    }
+
+    /// Whether this site follows an atomic operation, or the call of a function such as `pthread_mutex_unlock`.
+    pub(crate) fn follows_synchronization(&self, site: u64) -> bool {
+        self.code().after_synchronization.binary_search(&site).is_ok()
     }
 
     /// The first instruction of each function.
@@ -164,9 +181,7 @@ impl Image {
     }
 
     fn function_at(&self, address: u64) -> Option<&Function> {
-        let functions = &self.code().functions;
-        let function = functions[..functions.partition_point(|it| it.start <= address)].last()?;
-        (address < function.end).then_some(function)
+        functions::at(&self.code().functions, address)
     }
 
     /// The places of an instruction outside standard libraries, from the innermost inlined function to the outermost.

@@ -4,14 +4,30 @@
 
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 
+/// An instruction at which a thread can be stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Site {
+    pub(super) address: u64,
+    pub(super) follows: Predecessor,
+}
+
+/// The instruction before a site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Predecessor {
+    Atomic,
+    /// A call of the function at this address, or of the one whose address is stored there.
+    Call(u64),
+    Other,
+}
+
 /// The sites in the code of a function that begins at `address`. `None` if the function must not have breakpoints:
 ///
 /// - It does not decode, so it may contain data.
 /// - It makes a system call itself. The tracer of the clocks patches such code.
-pub(super) fn find(code: &[u8], address: u64) -> Option<Vec<u64>> {
+pub(super) fn find(code: &[u8], address: u64) -> Option<Vec<Site>> {
     let mut decoder = Decoder::with_ip(64, code, address, DecoderOptions::NONE);
     let (mut instruction, mut sites) = (Instruction::default(), Vec::new());
-    let (mut follows, mut has_accessed) = (false, false);
+    let (mut previous, mut has_accessed) = (Predecessor::Other, false);
     while decoder.can_decode() {
         decoder.decode_out(&mut instruction);
         let mnemonic = instruction.mnemonic();
@@ -20,16 +36,35 @@ pub(super) fn find(code: &[u8], address: u64) -> Option<Vec<u64>> {
         if is_first_trap || matches!(mnemonic, Mnemonic::INVALID | Mnemonic::Syscall) {
             return None;
         }
-        let synchronizes = mnemonic == Mnemonic::Call
-            || instruction.has_lock_prefix()
-            || mnemonic == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory;
-        if follows && mnemonic != Mnemonic::Int3 || synchronizes && has_accessed {
-            sites.push(instruction.ip());
+        let current = match mnemonic {
+            Mnemonic::Call => Predecessor::Call(target(&instruction)),
+            _ if is_atomic(&instruction) => Predecessor::Atomic,
+            _ => Predecessor::Other,
+        };
+        let synchronizes = current != Predecessor::Other;
+        if previous != Predecessor::Other && mnemonic != Mnemonic::Int3 || synchronizes && has_accessed {
+            sites.push(Site {
+                address: instruction.ip(),
+                follows: previous,
+            });
         }
-        follows = synchronizes;
+        previous = current;
         has_accessed = !synchronizes && (has_accessed || may_access_shared_memory(&instruction));
     }
     Some(sites)
+}
+
+pub(super) fn is_atomic(instruction: &Instruction) -> bool {
+    instruction.has_lock_prefix()
+        || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
+}
+
+/// The address to which an instruction branches, or the fixed one that it reads; 0 if it has neither.
+pub(super) fn target(instruction: &Instruction) -> u64 {
+    match instruction.is_ip_rel_memory_operand() {
+        true => instruction.ip_rel_memory_address(),
+        false => instruction.near_branch_target(),
+    }
 }
 
 fn may_access_shared_memory(instruction: &Instruction) -> bool {
@@ -49,7 +84,7 @@ mod tests {
     const RET: &[u8] = &[0xC3];
 
     fn sites(instructions: &[&[u8]]) -> Option<Vec<u64>> {
-        find(&instructions.concat(), 100)
+        find(&instructions.concat(), 100).map(|sites| sites.iter().map(|it| it.address).collect())
     }
 
     #[test]

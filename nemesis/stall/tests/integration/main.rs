@@ -105,6 +105,16 @@ mod e2e {
     }
 
     #[test]
+    fn a_breakpoint_that_a_fork_has_reached_is_not_inherited_again() {
+        let program = built("cc $SOURCES/forks.c -o program");
+        assert!(
+            Run::new(program.path(), "0", 1_000, "missing")
+                .places()
+                .is_empty()
+        );
+    }
+
+    #[test]
     fn an_executable_can_be_overwritten_between_its_runs() {
         let program = built(
             r#"cc -O2 -pthread $SOURCES/workers.c $SOURCES/main.c -o first
