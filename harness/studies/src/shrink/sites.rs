@@ -85,12 +85,18 @@ fn rank(sites: &mut [String], results: &RunResults) {
 }
 
 impl Bench {
-    /// Halves the sites of a candidate before it is measured, and describes the result; `None` if it has fewer than two. One
-    /// failure is enough for each step, because fewer sites only make the race more frequent.
+    /// A candidate with as few of its sites as are needed, and its description; `None` if it has fewer than two.
     pub(super) fn narrow(&mut self, setup: &Setup, bugs: &[Bug]) -> Result<Option<(String, Setup)>, Stop> {
-        let Some(mut sites) = setup.sites().filter(|it| it.len() > 1).map(<[_]>::to_vec) else {
+        let Some(sites) = setup.sites().filter(|it| it.len() > 1) else {
             return Ok(None);
         };
+        let sites = self.halve(setup, sites.to_vec(), bugs)?;
+        Ok(Some((describe(&sites), setup.with_sites(&sites))))
+    }
+
+    /// Halves ranked sites while a half fails. One failure is enough for each step, because fewer sites only make the race
+    /// more frequent. Each failure ranks them again, so the first half usually has the cause.
+    fn halve(&mut self, setup: &Setup, mut sites: Vec<String>, bugs: &[Bug]) -> Result<Vec<String>, Stop> {
         'halving: while sites.len() > 1 {
             let whole = sites.clone();
             let (likely, others) = whole.split_at(whole.len().div_ceil(2));
@@ -108,7 +114,7 @@ impl Bench {
             }
             break;
         }
-        Ok(Some((describe(&sites), setup.with_sites(&sites))))
+        Ok(sites)
     }
 
     /// The results of one run, if it shows one of the bugs.
@@ -138,11 +144,14 @@ impl Bench {
 }
 
 impl Shrinker {
-    /// Halves the sites while the run still fails. Each failure ranks them again, so the first half usually has the cause.
+    /// Narrows the stalls down to functions, and those of one function down to its lines.
     pub(super) fn sites(&mut self) -> Result<(), Stop> {
-        while let Some(sites) = self.ranked_sites().filter(|it| it.len() > 1) {
-            let (likely, others) = sites.split_at(sites.len().div_ceil(2));
-            if !self.fails_at(likely)? && !self.fails_at(others)? {
+        while let Some(all) = self.ranked_sites().filter(|it| it.len() > 1) {
+            let count = all.len();
+            let sites = self
+                .bench
+                .halve(&self.best.setup, all, std::slice::from_ref(&self.bug))?;
+            if sites.len() == count || !self.fails(&describe(&sites), &self.best.setup.with_sites(&sites))? {
                 break;
             }
         }
@@ -164,10 +173,6 @@ impl Shrinker {
         }
         rank(&mut sites, results);
         Some(sites)
-    }
-
-    fn fails_at(&mut self, sites: &[String]) -> Result<bool, Stop> {
-        self.fails(&describe(sites), &self.best.setup.with_sites(sites))
     }
 }
 
