@@ -117,7 +117,7 @@ pub(super) fn logs(args: &LogsArgs, registry: &Registry) -> Result<Exit> {
     }
     if !run.event_logs().exists() {
         output::note(
-            "note: this run has no log lines with times; it was compacted, or recorded by an earlier release",
+            "note: this run has no log lines with times; its nodes logged nothing, or it was compacted or recorded by an earlier release",
         );
     }
 

@@ -177,7 +177,7 @@ mod e2e {
                     );
                     fields
                 });
-                // That field is present only with --coverage, which takes long for a program of this build's size.
+                // That field is present only with --coverage, so the tests of stalls check it, on a small program.
                 let missing =
                     Vec::from_iter(before.difference(&after).filter(|it| *it != "test.json.sights"));
                 assert!(missing.is_empty(), "{missing:?}");

@@ -191,6 +191,14 @@ impl FaultKind {
         matches!(self, CrashLoop | Kill | Power | Terminate | TornWrite | Upgrade)
     }
 
+    /// Whether one of these values of `--nemesis` names this type, with or without a variant and a scope.
+    #[must_use]
+    pub fn is_named_in(self, requests: &[String]) -> bool {
+        requests
+            .iter()
+            .any(|it| it.trim().split([':', '@']).next() == Some(self.name()))
+    }
+
     /// Whether it skews the clocks of nodes.
     #[must_use]
     pub fn strikes_clocks(self) -> bool {

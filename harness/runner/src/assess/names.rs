@@ -9,6 +9,9 @@ pub const LOAD_COMPLETED: &str = "load-completed";
 /// The name of the condition that each scope had a fault with an effect.
 pub const SCOPES_REACHED: &str = "scopes-reached";
 
+/// The name of the condition that the code of the programs was located for stalls.
+pub const STALL_SITES: &str = "stall-sites";
+
 /// The name of the condition that every fault met its trigger.
 pub const TRIGGERS_FIRED: &str = "triggers-fired";
 /// The name of the condition that a run broke its own cluster, as its control demands.

@@ -17,6 +17,13 @@ use crate::recording::Programs;
 /// It is in the sandbox's own `/run`, and exists only if the run has a tracer.
 const SOCKET: &str = "/run/tracer";
 
+impl Plan {
+    /// Whether its stalls come from a schedule or from their name in `--nemesis`, and not from `all`.
+    pub(crate) fn requests_stalls(&self) -> bool {
+        self.options.schedule.is_some() || FaultKind::Stall.is_named_in(&self.options.nemesis)
+    }
+}
+
 /// The socket of the tracer, if the run needs one. Call this in the sandbox, before any thread is started.
 pub(crate) fn bind(plan: &Plan) -> Result<Option<Server>> {
     // A slow disk also works without one, but then blocks writes during a sync.
@@ -75,8 +82,7 @@ pub(crate) fn locate(plan: &Plan, cluster: &Cluster) -> Result<Option<Programs>>
         programs.has_code |= report.has_code;
         programs.unlocated.extend(report.unlocated);
     }
-    let is_stall = |name: &String| name.trim().split([':', '@']).next() == Some(FaultKind::Stall.name());
-    if !programs.has_code && (!sites.is_empty() || plan.options.nemesis.iter().any(is_stall)) {
+    if !programs.has_code && (!sites.is_empty() || FaultKind::Stall.is_named_in(&plan.options.nemesis)) {
         return Err(Failure::Input(format!(
             "the fault stall is impossible, because {}; {}, or omit the fault",
             programs.problem().unwrap_or_default(),

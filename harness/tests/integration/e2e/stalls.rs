@@ -77,6 +77,8 @@ fn a_finding_names_the_place_of_its_stall() {
             .read("store/latest/unreached.txt")
             .contains("program\tnever_called\n")
     );
+    // Released runs have the option under this name.
+    assert_contains(&workspace.read("store/latest/test.json"), &[r#""sights": true"#]);
 }
 
 #[test]
@@ -93,11 +95,13 @@ fn a_program_whose_code_cannot_be_located_is_an_error_if_stall_is_named() {
         "#include <unistd.h>\nint main(void) { pause(); }",
         "cc -s race.c -o program; objcopy -R .eh_frame -R .eh_frame_hdr program",
     );
-    let text = workspace.expect("run system.toml --nemesis stall", 2);
-    assert_contains(
-        &text,
-        &["the code of program cannot be located", "omit the fault"],
-    );
+    for command in ["run", "hunt"] {
+        let text = workspace.expect(&format!("{command} system.toml --nemesis stall"), 2);
+        assert_contains(
+            &text,
+            &["the code of program cannot be located", "omit the fault"],
+        );
+    }
 }
 
 #[test]

@@ -16,7 +16,9 @@ use splitbrain_service::wire::ErrorCode;
 use super::corruption_read::corrupts_minority;
 use super::service::see_node_logs;
 use crate::assess::Recording;
-use crate::assess::names::{DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, SCOPES_REACHED, TARGETS_RUNNING};
+use crate::assess::names::{
+    DATA_ELSEWHERE, FAULTS_REACHED_SYSTEM, SCOPES_REACHED, STALL_SITES, TARGETS_RUNNING,
+};
 use crate::assess::outcome::{Outcome, condition, conditions};
 use crate::cluster::container::layer;
 use crate::config::plan::Plan;
@@ -258,17 +260,22 @@ impl<'a> Observed<'a> {
         }
     }
 
+    /// If the user has requested stalls, and some program has code, they must have an effect.
     fn has_no_code_to_stall(&self, fault: &FaultRecord) -> bool {
-        fault.kind == FaultKind::Stall.name() && self.programs.and_then(Programs::problem).is_some()
+        let excuses =
+            |it: &Programs| !it.has_code || !it.unlocated.is_empty() && !self.plan.requests_stalls();
+        fault.kind == FaultKind::Stall.name() && self.programs.is_some_and(excuses)
     }
 
-    /// No other run could stall such a program either, so this is a limit, unless a schedule requests stalls and none is possible.
+    /// No other run could stall such a program either, so this is a limit, unless stalls are requested and none is possible.
     fn stall_sites(&self) -> Condition {
+        let has_code = self.programs.is_none_or(|it| it.has_code);
+        let extent = if has_code { "partly untested" } else { "untested" };
         let problem = self.programs.and_then(Programs::problem);
-        let problem = problem.map(|it| format!("stall is untested, because {it}"));
+        let problem = problem.map(|it| format!("stall is {extent}, because {it}"));
         Condition {
-            required: self.plan.options.schedule.is_some() && self.programs.is_some_and(|it| !it.has_code),
-            ..condition("stall-sites", "", problem.as_slice(), || Programs::FIX.to_owned())
+            required: self.plan.requests_stalls() && !has_code,
+            ..condition(STALL_SITES, "", problem.as_slice(), || Programs::FIX.to_owned())
         }
     }
 

@@ -114,3 +114,16 @@ fn a_program_that_cannot_be_stalled_is_a_limit_unless_a_schedule_has_nothing_els
         ["stall-sites"]
     );
 }
+
+#[test]
+fn a_program_without_code_does_not_excuse_an_idle_stall_of_a_schedule_in_another() {
+    let programs = crate::recording::Programs {
+        has_code: true,
+        unlocated: ["the code of helper cannot be located".to_owned()].into(),
+    };
+    let run = Run::of("disks").edit_fault(0, |it| {
+        (it.kind, it.no_effect) = ("stall".to_owned(), Some("no thread was stopped".to_owned()));
+    });
+    run.with([Event::Programs(programs)])
+        .expect(Unknown, &["stall had no effect"]);
+}

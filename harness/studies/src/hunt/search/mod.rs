@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use splitbrain_nemesis::schedule::FaultKind;
+
 use super::HuntOptions;
 use super::corpus::Corpus;
 use super::crash_points::CrashPoints;
@@ -144,6 +146,9 @@ pub(super) struct Search<'a> {
     /// The seed of the first run, once it has started.
     first: Option<u64>,
     refused: u32,
+    /// Whether `--nemesis` names `stall`, and the error if a run has shown that nothing can be stalled.
+    names_stall: bool,
+    cannot_stall: Option<String>,
     /// Whether the hunt continues after a finding.
     keeps_going: bool,
     /// The distinct findings, if it does.
@@ -239,6 +244,8 @@ impl<'a> Search<'a> {
             progress_lines: 0,
             first: None,
             refused: 0,
+            names_stall: FaultKind::Stall.is_named_in(&options.nemesis),
+            cannot_stall: None,
             keeps_going: options.keep_going,
             findings: Vec::new(),
             known_bugs: options.known_bugs.clone(),

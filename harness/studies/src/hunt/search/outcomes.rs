@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::events::FileEvent;
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{Claim, ClaimVerdict, FaultRecord, NemesisEvent, RunResults, RunVerdict};
 use splitbrain_runner::{history::read_nemesis, logs};
 
 use super::{REFUSED_MAX, Search, TRIED, has_seed};
-use crate::assess::names::{FAILOVER, LOAD_COMPLETED};
+use crate::assess::names::{FAILOVER, LOAD_COMPLETED, STALL_SITES};
 use crate::bugs::Checks;
 use crate::config::plan::Plan;
 use crate::exit::Exit;
@@ -160,10 +161,7 @@ impl Search<'_> {
             .iter_mut()
             .for_each(|groups| groups.learn(results, is_effective));
         // A starved run fails its requests at any rate, and so may one with stalls.
-        let has_stalls = fitted
-            .schedule
-            .kinds()
-            .contains(&splitbrain_nemesis::schedule::FaultKind::Stall);
+        let has_stalls = fitted.schedule.kinds().contains(&FaultKind::Stall);
         if let Some(rate) = throttle::rate(&fitted, &self.field)
             .filter(|_| !results.interrupted && !is_starved && !was_background && !has_stalls)
         {
@@ -172,6 +170,11 @@ impl Search<'_> {
         let file_events = RunDirectory::open(&run).map_or_default(|run| run.file_events());
         self.coverage.merge(coverage::read(&run));
         self.field.learn_stalls(&results.faults);
+        let mut gaps = results.assessment.gaps.iter();
+        if let Some(gap) = gaps.find(|it| self.names_stall && it.name == STALL_SITES) {
+            let advice = gap.advice.as_deref().unwrap_or_default();
+            self.cannot_stall = Some(format!("{}; {advice}, or omit the fault", gap.detail));
+        }
         let faults = if is_checked { &results.faults[..] } else { &[] };
         if !faults.is_empty() || is_checked && trial.schedule.events.is_empty() {
             self.untried.retain(|name| *name != trial.strategy);

@@ -11,9 +11,11 @@ use crate::hunt::record::{Record, UNFINISHED};
 use crate::hunt::{crash_points, report};
 
 impl Search<'_> {
-    /// The error for the values of `[swarm]` that prevent every start, although the system starts with others.
+    /// The error for the values of `[swarm]` that prevent every start, although the system starts with others, or
+    /// for stalls that were requested and are impossible.
     pub(in crate::hunt) fn invalid_options(&self) -> Option<String> {
-        self.starts.error().filter(|_| self.record.runs > 0)
+        let of_swarm = self.starts.error().filter(|_| self.record.runs > 0);
+        of_swarm.or_else(|| self.cannot_stall.clone())
     }
 
     /// Whether any run has had a confirmed finding.
