@@ -34,9 +34,18 @@ mod rotations;
 mod server;
 mod tree;
 
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+
 pub use client::{Hold, Tracer};
 pub use coverage::Coverage;
 pub use place::Place;
 pub use program::SHELLS;
 pub use protocol::{Location, Order, Report, Settings, Stall};
 pub use server::Server;
+
+/// A pseudo-random number that depends only on this value.
+fn mix(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}

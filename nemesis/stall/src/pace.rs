@@ -1,29 +1,34 @@
 //! Decides which of the threads that reach a breakpoint are stalled.
 //!
-//! A process has one stall at a time: a stalled thread of a Go or Tokio program occupies one of few workers. A gap after each
-//! stall lets the program catch up. Code that runs rarely cannot wait for its turn, so it may interrupt a short stall or a
-//! gap, a few times in a row. It never interrupts a full stall, whose race may need that very code to complete.
+//! A node with few threads has one stall at a time: a stalled thread of a Go or Tokio program occupies one of few workers. A
+//! gap after each stall lets the program catch up. Code that runs rarely cannot wait for its turn, so it may interrupt a short
+//! stall or a gap, a few times in a row. It never interrupts a full stall, whose race may need that very code to complete.
 //!
-//! Most races need only one other request during the stall, so most stalls at hot sites are short. The others need a background
-//! task or a crash, so half of the time belongs to full stalls.
+//! Most races need only one other request during the stall, so most stalls are short. The others need a background task or a
+//! crash. Full stalls are therefore spent on the sites that are most likely to matter, or that have few opportunities.
 
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::unistd::Pid;
 
+use crate::mix;
 use crate::protocol::{Location, Order, Stall};
 
-/// A short stall lasts this part of a full one, and is this many times as frequent.
+/// A short stall lasts this part of a full one.
 const SHORT_DIVISOR: u32 = 10;
+/// One of so many stalls is full, at a site that has none, one or both of these properties: it is rare, and it follows a
+/// synchronization.
+const STALLS_PER_FULL: [u64; 3] = [20, 4, 1];
 /// A gap lasts this part of a stall.
 const GAP_DIVISOR: u32 = 4;
 /// A site is rare if it was armed for this many times the duration of a full stall, without getting one.
 const RARE_STALLS: u32 = 5;
-/// How many stalls at rare sites can follow each other without a gap.
+/// Stalls at rare sites can follow each other without a gap for the time of this many full ones.
 const STREAK_MAX: u32 = 8;
-/// A node can have one stall at a time for this many processes.
-const PROCESSES_PER_STALL: usize = 8;
-
+/// A node can have one stall at a time for this many threads.
+const THREADS_PER_STALL: usize = 8;
+/// With more, one of the stalled threads would nearly always hold a lock that the others need.
+const STALLS_MAX: usize = 4;
 /// A thread that could be stalled.
 pub(crate) struct Candidate {
     pub(crate) process: Pid,
@@ -31,6 +36,7 @@ pub(crate) struct Candidate {
     pub(crate) at: Location,
     /// How long its site was armed.
     pub(crate) waited: Duration,
+    pub(crate) follows_synchronization: bool,
 }
 
 /// What happens to a candidate.
@@ -51,13 +57,12 @@ struct Active {
 
 pub(crate) struct Pace {
     pub(crate) order: Order,
-    /// The number of processes that can be stalled.
-    pub(crate) processes: usize,
+    /// The number of threads among which the node divides its work.
+    pub(crate) workers: usize,
     active: Vec<Active>,
     gap_end: Option<Instant>,
-    streak: u32,
-    /// How many short stalls precede the next full one.
-    short_left: u32,
+    /// The time of the stalls since the last gap.
+    streak: Duration,
     stalls: Vec<Stall>,
 }
 
@@ -65,11 +70,10 @@ impl Pace {
     pub(crate) fn new(order: Order) -> Self {
         Self {
             order,
-            processes: 1,
+            workers: 1,
             active: Vec::new(),
             gap_end: None,
-            streak: 0,
-            short_left: 0,
+            streak: Duration::ZERO,
             stalls: Vec::new(),
         }
     }
@@ -78,40 +82,39 @@ impl Pace {
         self.active.iter().map(|it| it.thread)
     }
 
-    fn has_room(&self, process: Pid) -> bool {
-        self.active.len() < self.processes.div_ceil(PROCESSES_PER_STALL)
-            && self.active.iter().all(|it| it.process != process)
+    fn has_room(&self) -> bool {
+        self.active.len() < (self.workers / THREADS_PER_STALL).clamp(1, STALLS_MAX)
     }
 
-    /// Whether any thread of this process would be stalled now.
-    pub(crate) fn is_open(&self, process: Pid, now: Instant) -> bool {
-        self.has_room(process) && self.gap_end.is_none_or(|end| end <= now)
+    /// Whether any thread would be stalled now.
+    pub(crate) fn is_open(&self, now: Instant) -> bool {
+        self.has_room() && self.gap_end.is_none_or(|end| end <= now)
     }
 
     /// Stalls the thread if it has its turn.
     pub(crate) fn admit(&mut self, candidate: Candidate, now: Instant) -> Admission {
+        let is_rare = candidate.waited >= self.order.time * RARE_STALLS;
         let Candidate {
             process,
             thread,
             at,
-            waited,
+            follows_synchronization,
+            ..
         } = candidate;
-        let is_rare = waited >= self.order.time * RARE_STALLS;
-        if self.is_open(process, now) {
-            self.streak = 0;
-        } else if is_rare && self.streak < STREAK_MAX && self.make_room(process, now) {
-            self.streak += 1;
-        } else {
+        if self.is_open(now) {
+            self.streak = Duration::ZERO;
+        } else if !(is_rare && self.streak < self.order.time * STREAK_MAX && self.make_room(now)) {
             return Admission {
                 is_stalled: false,
                 is_rare,
             };
         }
-        let time = if is_rare {
-            self.order.time
-        } else {
-            self.next_time()
-        };
+        let stalls_per_full = STALLS_PER_FULL[usize::from(is_rare) + usize::from(follows_synchronization)];
+        // There are few named sites, so each of those gets only full stalls.
+        let is_full = !self.order.sites.is_empty()
+            || mix((self.order.seed, self.stalls.len())).is_multiple_of(stalls_per_full);
+        let time = self.order.time / if is_full { 1 } else { SHORT_DIVISOR };
+        self.streak += time;
         self.active.push(Active {
             process,
             thread,
@@ -130,29 +133,13 @@ impl Pace {
         }
     }
 
-    /// The duration of the next stall at a hot site. There are few named sites, so each of those gets full stalls.
-    fn next_time(&mut self) -> Duration {
-        let is_full = self.short_left == 0 || !self.order.sites.is_empty();
-        self.short_left = if is_full {
-            SHORT_DIVISOR
-        } else {
-            self.short_left - 1
-        };
-        self.order.time / if is_full { 1 } else { SHORT_DIVISOR }
-    }
-
     /// Ends a short stall if that is necessary, and returns whether there is room.
-    fn make_room(&mut self, process: Pid, now: Instant) -> bool {
-        let is_short = |it: &&Active| it.time < self.order.time;
-        let own = self.active.iter().find(|it| it.process == process);
-        let yielding = own.or_else(|| self.active.iter().find(is_short));
-        if let Some(thread) = yielding
-            .filter(|it| is_short(it) && !self.has_room(process))
-            .map(|it| it.thread)
-        {
+    fn make_room(&mut self, now: Instant) -> bool {
+        let short = self.active.iter().find(|it| it.time < self.order.time);
+        if let Some(thread) = short.filter(|_| !self.has_room()).map(|it| it.thread) {
             self.end(now, |_, other| other == thread);
         }
-        self.has_room(process)
+        self.has_room()
     }
 
     /// Ends the stalls that `selects` chooses by their processes and threads.
@@ -189,54 +176,66 @@ impl Pace {
 mod tests {
     use super::*;
 
-    const HOT_MS: u64 = 1;
-    const RARE_MS: u64 = 3_000;
+    /// How long a site was armed, and whether it follows a synchronization.
+    type Site = (u64, bool);
+    const HOT: Site = (1, false);
+    const RARE_AFTER_LOCK: Site = (3_000, true);
 
-    /// The durations of the stalls, if threads of one process reach sites at these times, which were armed for so long.
-    fn durations_ms(hits: impl IntoIterator<Item = (u64, u64)>) -> Vec<u128> {
+    /// The durations of the stalls, if threads of one process reach sites at these times, in ascending order.
+    fn durations_ms(hits: impl IntoIterator<Item = (u64, Site)>) -> Vec<u128> {
         let (ms, start) = (Duration::from_millis, Instant::now());
         let mut pace = Pace::new(Order {
             sites: Vec::new(),
             time: ms(100),
             seed: 0,
         });
-        let hits = Vec::from_iter(hits);
-        for now_ms in 0..5_000 {
-            pace.expire(start + ms(now_ms));
-            for (_, waited_ms) in hits.iter().filter(|(at_ms, _)| *at_ms == now_ms) {
-                let candidate = Candidate {
-                    process: Pid::from_raw(1),
-                    thread: Pid::from_raw(now_ms as i32),
-                    at: Location::Thread(String::new()),
-                    waited: ms(*waited_ms),
-                };
-                pace.admit(candidate, start + ms(now_ms));
+        let expire = |pace: &mut Pace, now| {
+            while let Some(end) = pace.expire(start).filter(|end| *end <= now) {
+                pace.expire(end);
             }
+        };
+        for (at_ms, (waited_ms, follows_synchronization)) in hits {
+            let candidate = Candidate {
+                process: Pid::from_raw(1),
+                thread: Pid::from_raw(at_ms as i32),
+                at: Location::Thread(String::new()),
+                waited: ms(waited_ms),
+                follows_synchronization,
+            };
+            expire(&mut pace, start + ms(at_ms));
+            pace.admit(candidate, start + ms(at_ms));
         }
+        expire(&mut pace, start + Duration::from_hours(1));
         pace.stalls.iter().map(|it| it.duration.as_millis()).collect()
     }
 
     #[test]
-    fn hot_sites_get_full_and_short_stalls_with_gaps() {
-        let expected = [&[100][..], &[10; 10], &[100]].concat();
-        assert_eq!(durations_ms((0..300).map(|ms| (ms, HOT_MS))), expected);
+    fn rare_sites_and_those_after_a_synchronization_get_more_full_stalls() {
+        for (site, expected) in [
+            (HOT, 30..70),
+            ((1, true), 200..300),
+            ((3_000, false), 200..300),
+            (RARE_AFTER_LOCK, 1_000..1_001),
+        ] {
+            let durations = durations_ms((0..1_000).map(|turn| (turn * 200, site)));
+            let full = durations.iter().filter(|it| **it == 100).count();
+            assert!(expected.contains(&full), "{site:?}: {full}");
+        }
     }
 
     #[test]
     fn a_rare_site_interrupts_a_short_stall_but_not_a_full_one() {
-        let hits = [
-            (0, HOT_MS),
-            (30, RARE_MS),
-            (130, HOT_MS),
-            (135, RARE_MS),
-            (160, RARE_MS),
-        ];
-        assert_eq!(durations_ms(hits), [100, 5, 100]);
+        assert_eq!(durations_ms([(0, HOT)]), [10]);
+        assert_eq!(
+            durations_ms([(0, HOT), (5, RARE_AFTER_LOCK), (30, RARE_AFTER_LOCK)]),
+            [5, 100]
+        );
     }
 
     #[test]
-    fn a_series_of_rare_sites_ends_with_a_gap() {
-        let hits = (0..=STREAK_MAX + 1).map(|turn| (u64::from(turn) * 100, RARE_MS));
-        assert_eq!(durations_ms(hits).len(), 1 + STREAK_MAX as usize);
+    fn only_rare_sites_are_stalled_in_a_gap_and_not_indefinitely() {
+        assert_eq!(durations_ms([(0, RARE_AFTER_LOCK), (110, HOT)]), [100]);
+        let hits = (0..=STREAK_MAX).map(|turn| (u64::from(turn) * 100, RARE_AFTER_LOCK));
+        assert_eq!(durations_ms(hits).len(), STREAK_MAX as usize);
     }
 }

@@ -90,7 +90,7 @@ mod tests {
         for ms in 0..120_000 {
             let now = start + Duration::from_millis(ms);
             pace.expire(now);
-            if pace.is_open(process, now) {
+            if pace.is_open(now) {
                 rotation.next_batch(now, TIME);
             }
             if task.is_empty() && ms % period_ms == 0 {
@@ -106,6 +106,7 @@ mod tests {
                             thread,
                             at,
                             waited,
+                            follows_synchronization: site < after_synchronization,
                         },
                         now,
                     );

@@ -64,7 +64,7 @@ pub(super) enum Load {
     Conflicts,
     /// Short updates beside long read-only transactions, which span a stall and observe the order of the commits in it.
     LongReads,
-    /// Many clients on few keys, so that a key gets several requests while a thread is stalled.
+    /// Many clients, and a few keys that get several requests while a thread is stalled. The other keys preserve a lost write.
     Races,
     /// Mostly writes, to so many keys that a crash finds many of them not yet overwritten.
     RacesToDisk,
@@ -168,7 +168,7 @@ impl Load {
             Self::Default | Self::Varied => random.choose(&[5, 20, 200]),
             Self::Light => random.choose(&[8, 30, 100]),
             Self::HotKeys | Self::Sessions => random.choose(&[1, 1, 1, 3]),
-            Self::Races => random.choose(&[3, 6, 24]),
+            Self::Races => random.choose(&[6, 200, 200]),
             Self::RacesToDisk => random.choose(&[100, 500]),
             Self::Leases | Self::IdleLeases | Self::QuietLeases => 1,
             Self::Durability | Self::Flood | Self::FloodOnDemand | Self::Conflicts | Self::LongReads => {
@@ -176,7 +176,10 @@ impl Load {
             }
         };
         set("keys", &keys);
-        set("key-distribution", &"uniform");
+        set(
+            "key-distribution",
+            &if self == Self::Races { "zipf" } else { "uniform" },
+        );
         let rate = match self {
             Self::Flood => flood_rate(field),
             Self::Races | Self::RacesToDisk => flood_rate(field).min(3.0 * RATE),

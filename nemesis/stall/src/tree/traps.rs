@@ -64,6 +64,7 @@ impl Tree {
                 thread,
                 at: Location::Site(place),
                 waited,
+                follows_synchronization: mapped.image.follows_synchronization(site),
             };
             let admission = self
                 .node

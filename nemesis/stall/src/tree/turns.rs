@@ -1,12 +1,12 @@
 //! The turns of a tree's processes. In each, one gets new breakpoints, or a stall of a running thread.
 
-use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::time::{Duration, Instant};
 
 use nix::sys::ptrace;
 use nix::unistd::Pid;
 
 use super::Tree;
+use crate::mix;
 use crate::node::lock;
 use crate::pace::Candidate;
 use crate::process;
@@ -21,12 +21,15 @@ impl Tree {
     pub(super) fn tick(&mut self, now: Instant) -> Option<()> {
         self.ticks += 1;
         let count = self.processes.len();
+        // A stalled thread of a runtime delays its next collection of garbage, and thereby all others.
+        let has_runtime = self.programs.values().any(|it| matches!(it, Program::Runtime));
+        let workers = if has_runtime { count } else { self.threads.len() };
         let (id, process) = self.processes.iter_mut().nth(self.ticks.checked_rem(count)?)?;
         let order = {
             let mut state = self.node.state();
             let pace = state.pace.as_mut()?;
-            pace.processes = count;
-            (process.ready <= now && pace.is_open(*id, now)).then(|| pace.order.clone())?
+            pace.workers = workers;
+            (process.ready <= now && pace.is_open(now)).then(|| pace.order.clone())?
         };
         match self.programs.get(&process.layout)? {
             Program::Native { code: Some(code), .. } => {
@@ -69,6 +72,7 @@ impl Tree {
             thread,
             at: Location::Thread(name),
             waited: Duration::ZERO,
+            follows_synchronization: false,
         };
         let admission = self.node.state().pace.as_mut()?.admit(candidate, now);
         admission.is_stalled.then(|| ptrace::interrupt(thread).ok())?
@@ -78,10 +82,4 @@ impl Tree {
 /// The JVM's compiler threads are busy for minutes, and share no data with the program.
 fn is_compiler(thread: &str) -> bool {
     thread.contains(" CompilerThr")
-}
-
-fn mix(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
 }
