@@ -1,4 +1,4 @@
-//! The order in which some sites of a process are armed. They take turns, so rare code is stalled as often as hot code.
+//! The order in which some sites of a process are armed. They take turns, so hot code cannot crowd out rare code.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -13,6 +13,8 @@ const BATCH_MAX: usize = 64;
 const STALLS_PER_RARE_TURN: u32 = 4;
 /// How many of those turns can be made up for at once.
 const LATE_TURNS_MAX: u32 = 8;
+/// The other rare sites wait for one that has missed its stall for at most the time of this many full stalls.
+const OWED_STALLS_MAX: u32 = 32;
 
 struct Armed {
     since: Instant,
@@ -37,6 +39,8 @@ pub(crate) struct Cycle {
     hot: VecDeque<u64>,
     rare: VecDeque<u64>,
     next_rare_turn: Option<Instant>,
+    /// The site of the last such turn.
+    last_rare: Option<u64>,
     /// When each rare site that has missed a stall is likely to have been reached again. No other gets a second before.
     owed_until: Option<Instant>,
 }
@@ -66,6 +70,7 @@ impl Cycle {
                 None => self.inherited.push(site),
             }
         }
+        self.owed_until = None;
         self
     }
 
@@ -92,6 +97,7 @@ impl Cycle {
         let period = time * STALLS_PER_RARE_TURN;
         let due = self.next_rare_turn.max(now.checked_sub(period * LATE_TURNS_MAX));
         self.next_rare_turn = Some(due.unwrap_or(now) + period);
+        self.last_rare = Some(site);
         Some(site)
     }
 
@@ -121,17 +127,25 @@ impl Cycle {
     }
 
     /// Queues a site that was reached, if this cycle has armed it.
-    pub(crate) fn requeue(&mut self, site: u64, admission: Admission, now: Instant) {
+    pub(crate) fn requeue(&mut self, site: u64, admission: Admission, now: Instant, time: Duration) {
         let (Some(waited), Some(armed)) = (self.waited(site, now), self.armed.remove(&site)) else {
             return;
         };
         self.reached += usize::from(armed.waited.is_none());
+        // Code that has become hot, as on a new leader, must not leave the rare sites at their slow pace.
+        if self
+            .last_rare
+            .take_if(|it| *it == site && waited < time)
+            .is_some()
+        {
+            self.next_rare_turn = None;
+        }
         match (admission.is_stalled, admission.is_rare) {
             (true, true) => self.rare.push_back(site),
             (true, false) => self.hot.push_back(site),
             (false, is_rare) => {
                 self.passed.push_back((site, waited));
-                let again = is_rare.then(|| now + (now - armed.since));
+                let again = is_rare.then(|| now + (now - armed.since).min(time * OWED_STALLS_MAX));
                 self.owed_until = self.owed_until.max(again);
             }
         }

@@ -8,9 +8,9 @@
 //! ```
 //!
 //! A *site* is an instruction next to a call or an atomic operation (`image`). A tree arms a few sites with one-shot
-//! breakpoints whenever none of its threads is stalled (`rotation`), and holds the thread that reaches one (`pace`). A site
-//! stays armed until it is reached, and is armed again only after all others of its `cycle`. Rare code is therefore stalled as often as
-//! hot code, and other code runs at full speed. DataCollider (Erickson et al., OSDI 2010) samples code in a similar way.
+//! breakpoints whenever it has room for a stall (`rotation`), and holds the thread that reaches one (`pace`). A site stays
+//! armed until it is reached, and then waits for its next turn (`cycle`). Rare code therefore gets its stalls beside hot
+//! code, and other code runs at full speed. DataCollider (Erickson et al., OSDI 2010) samples code in a similar way.
 //!
 //! The tracer is that of [`splitbrain_clock`], with or without virtual clocks. It follows each node from its first
 //! instruction until it exits, so it recognizes every breakpoint, also in a fork.

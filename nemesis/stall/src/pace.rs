@@ -146,7 +146,7 @@ impl Pace {
     pub(crate) fn end(&mut self, now: Instant, selects: impl Fn(Pid, Pid) -> bool) {
         for ended in self.active.extract_if(.., |it| selects(it.process, it.thread)) {
             self.stalls[ended.index].duration = now - ended.since;
-            self.gap_end = Some(now + ended.time / GAP_DIVISOR);
+            self.gap_end = self.gap_end.max(Some(now + ended.time / GAP_DIVISOR));
         }
     }
 
@@ -183,12 +183,17 @@ mod tests {
 
     /// The durations of the stalls, if threads of one process reach sites at these times, in ascending order.
     fn durations_ms(hits: impl IntoIterator<Item = (u64, Site)>) -> Vec<u128> {
+        durations_among(1, hits)
+    }
+
+    fn durations_among(workers: usize, hits: impl IntoIterator<Item = (u64, Site)>) -> Vec<u128> {
         let (ms, start) = (Duration::from_millis, Instant::now());
         let mut pace = Pace::new(Order {
             sites: Vec::new(),
             time: ms(100),
             seed: 0,
         });
+        pace.workers = workers;
         let expire = |pace: &mut Pace, now| {
             while let Some(end) = pace.expire(start).filter(|end| *end <= now) {
                 pace.expire(end);
@@ -237,5 +242,11 @@ mod tests {
         assert_eq!(durations_ms([(0, RARE_AFTER_LOCK), (110, HOT)]), [100]);
         let hits = (0..=STREAK_MAX).map(|turn| (u64::from(turn) * 100, RARE_AFTER_LOCK));
         assert_eq!(durations_ms(hits).len(), STREAK_MAX as usize);
+    }
+
+    #[test]
+    fn a_node_with_many_threads_has_a_few_stalls_at_once() {
+        let count = |workers| durations_among(workers, (0..10).map(|ms| (ms, RARE_AFTER_LOCK))).len();
+        assert_eq!([1, 15, 24, 1_000].map(count), [1, 1, 3, STALLS_MAX]);
     }
 }

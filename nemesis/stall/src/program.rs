@@ -1,6 +1,7 @@
 //! A program that a process has executed. Its forks share it.
 
-use std::io;
+use std::sync::LazyLock;
+use std::{io, thread};
 
 use nix::unistd::Pid;
 use rand_chacha::ChaCha8Rng;
@@ -54,6 +55,18 @@ impl Program {
             original,
             code: None,
         }))
+    }
+
+    /// How many of its threads can work independently of a stalled one.
+    pub(crate) fn workers_max(&self) -> usize {
+        static CPUS: LazyLock<usize> =
+            LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
+        match self {
+            // The next collection of garbage waits for every thread.
+            Self::Runtime => 1,
+            Self::Native { code: Some(code), .. } if code.0.iter().any(|it| it.image.is_go()) => *CPUS,
+            Self::Native { .. } => usize::MAX,
+        }
     }
 }
 

@@ -59,10 +59,10 @@ impl Rotation {
     }
 
     /// Queues a site that was reached.
-    pub(crate) fn requeue(&mut self, site: u64, admission: Admission, now: Instant) {
+    pub(crate) fn requeue(&mut self, site: u64, admission: Admission, now: Instant, time: Duration) {
         self.cycles
             .iter_mut()
-            .for_each(|it| it.requeue(site, admission, now));
+            .for_each(|it| it.requeue(site, admission, now, time));
     }
 }
 
@@ -76,8 +76,9 @@ mod tests {
 
     const TIME: Duration = Duration::from_millis(100);
 
-    /// The stalls at each site in two minutes. Sites 0 to 19 run every millisecond, and 20 to 59 in a periodic task.
-    fn stalls(after_synchronization: u64, period_ms: u64) -> [u32; 60] {
+    /// The stalls at each site in two minutes. Sites 0 to 19 run every millisecond from `hot_ms` on, and 20 to 59 in a
+    /// periodic task.
+    fn stalls(after_synchronization: u64, hot_ms: u64, period_ms: u64) -> [u32; 60] {
         let sites = [0..after_synchronization, after_synchronization..2_000].map(Iterator::collect);
         let (mut rotation, mut stalls) = (Rotation::new(&sites, 7), [0; 60]);
         let mut pace = Pace::new(Order {
@@ -111,12 +112,14 @@ mod tests {
                         now,
                     );
                     stalls[site as usize] += u32::from(admission.is_stalled);
-                    rotation.requeue(site, admission, now);
+                    rotation.requeue(site, admission, now, TIME);
                     admission.is_stalled
                 })
             };
             let _ = is_held || task.any(|site| is_stalled(background, site));
-            (0..20).for_each(|site| _ = is_stalled(process, site));
+            (0..20)
+                .filter(|_| ms >= hot_ms)
+                .for_each(|site| _ = is_stalled(process, site));
         }
         stalls
     }
@@ -124,7 +127,7 @@ mod tests {
     #[test]
     fn each_site_of_a_periodic_task_is_stalled_beside_hot_code() {
         for period_ms in [70, 300, 1_000, 3_000] {
-            let stalls = stalls(0, period_ms);
+            let stalls = stalls(0, 0, period_ms);
             let (hot, periodic) = stalls.split_at(20);
             assert!(
                 hot.iter().all(|it| *it > 50) && periodic.iter().all(|it| *it >= 3),
@@ -135,8 +138,14 @@ mod tests {
 
     #[test]
     fn the_sites_after_a_synchronization_get_half_of_the_stalls() {
-        let stalls = stalls(2, u64::MAX);
+        let stalls = stalls(2, 0, u64::MAX);
         let [after, others] = [&stalls[..2], &stalls[2..20]].map(|it| it.iter().sum::<u32>());
         assert!(after.abs_diff(others) < others / 10, "{stalls:?}");
+    }
+
+    #[test]
+    fn code_that_becomes_hot_late_soon_gets_frequent_stalls() {
+        let stalls = stalls(0, 110_000, u64::MAX);
+        assert!(stalls[..20].iter().all(|it| *it > 10), "{stalls:?}");
     }
 }

@@ -18,7 +18,7 @@ const MARGIN_MS: u64 = 500;
 /// A few times the duration of a transaction. A longer stall soon blocks all others on the locks of its own.
 const TRANSACTION_MS: u64 = 5;
 
-/// Stalls under many requests for few keys. `turn` counts these runs.
+/// Stalls under many requests, most of them for a few keys. `turn` counts these runs.
 pub(super) fn contended(field: &Field, turn: u64, load_ms: u64, random: &mut Random) -> Trial {
     let cycle = super::loads::contended(field);
     // The first is the strongest level of the main workload.

@@ -1,12 +1,14 @@
 //! Narrows the stalls of a run down to the sites that matter. The race then happens many times per second.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::RunResults;
 use splitbrain_reports::stall::Stall;
 
 use super::bug::{Bug, Scope};
+use super::measure::MEASURED;
 use super::player::Stop;
 use super::rule::Tally;
 use super::setup::Setup;
@@ -90,21 +92,31 @@ impl Bench {
         let Some(sites) = setup.sites().filter(|it| it.len() > 1) else {
             return Ok(None);
         };
-        let sites = self.halve(setup, sites.to_vec(), bugs)?;
-        Ok(Some((describe(&sites), setup.with_sites(&sites))))
+        // The result must still be measured.
+        let reserve = MEASURED * self.player.estimate(setup);
+        let halves = self.halve(setup, sites, bugs, reserve)?;
+        let sites = halves.last().map_or(sites, Vec::as_slice);
+        Ok(Some((describe(sites), setup.with_sites(sites))))
     }
 
-    /// Halves ranked sites while a half fails. One failure is enough for each step, because fewer sites only make the race
-    /// more frequent. Each failure ranks them again, so the first half usually has the cause.
-    fn halve(&mut self, setup: &Setup, mut sites: Vec<String>, bugs: &[Bug]) -> Result<Vec<String>, Stop> {
-        'halving: while sites.len() > 1 {
-            let whole = sites.clone();
-            let (likely, others) = whole.split_at(whole.len().div_ceil(2));
-            for half in [likely, others, likely, others] {
-                match self.fails_once(&setup.with_sites(half), bugs) {
+    /// Halves ranked sites while a half fails, and returns those halves. One failure is enough for each step, because fewer
+    /// sites only make the race more frequent. Each failure ranks them again, so the first half usually has the cause.
+    fn halve(
+        &mut self,
+        setup: &Setup,
+        sites: &[String],
+        bugs: &[Bug],
+        reserve: Duration,
+    ) -> Result<Vec<Vec<String>>, Stop> {
+        let (mut halves, mut whole) = (Vec::new(), sites.to_vec());
+        'halving: while whole.len() > 1 {
+            let others = whole.split_off(whole.len().div_ceil(2));
+            for mut half in [whole.clone(), others.clone(), whole, others] {
+                match self.fails_once(&setup.with_sites(&half), bugs, reserve) {
                     Ok(Some(results)) => {
-                        sites = half.to_vec();
-                        rank(&mut sites, &results);
+                        rank(&mut half, &results);
+                        halves.push(half.clone());
+                        whole = half;
                         continue 'halving;
                     }
                     Ok(None) => {}
@@ -114,15 +126,19 @@ impl Bench {
             }
             break;
         }
-        Ok(sites)
+        Ok(halves)
     }
 
     /// The results of one run, if it shows one of the bugs.
-    fn fails_once(&mut self, setup: &Setup, bugs: &[Bug]) -> Result<Option<Box<RunResults>>, Stop> {
+    fn fails_once(
+        &mut self,
+        setup: &Setup,
+        bugs: &[Bug],
+        reserve: Duration,
+    ) -> Result<Option<Box<RunResults>>, Stop> {
         let options = self.player.options(setup, &self.name).map_err(Stop::Failed)?;
         let (mut step, mut failed) = (empty_step(&describe(setup.sites().unwrap_or_default())), None);
-        // The result must still be measured.
-        let shown = self.run(setup, &options, 3 * self.player.estimate(setup), &mut step);
+        let shown = self.run(setup, &options, reserve, &mut step);
         self.discard(None);
         if let Shown::Broken(results, directory) = shown? {
             let bug = bugs
@@ -146,14 +162,18 @@ impl Bench {
 impl Shrinker {
     /// Narrows the stalls down to functions, and those of one function down to its lines.
     pub(super) fn sites(&mut self) -> Result<(), Stop> {
-        while let Some(all) = self.ranked_sites().filter(|it| it.len() > 1) {
-            let count = all.len();
-            let sites = self
+        'narrowing: while let Some(all) = self.ranked_sites().filter(|it| it.len() > 1) {
+            let setup = self.best.setup.clone();
+            let reserve = self.reserve(&setup) + MEASURED * self.bench.player.estimate(&setup);
+            let halves = self
                 .bench
-                .halve(&self.best.setup, all, std::slice::from_ref(&self.bug))?;
-            if sites.len() == count || !self.fails(&describe(&sites), &self.best.setup.with_sites(&sites))? {
-                break;
+                .halve(&setup, &all, std::slice::from_ref(&self.bug), reserve)?;
+            for sites in halves.iter().rev() {
+                if self.fails(&describe(sites), &setup.with_sites(sites))? {
+                    continue 'narrowing;
+                }
             }
+            break;
         }
         Ok(())
     }

@@ -225,7 +225,7 @@ impl Shrinker {
 
     /// What must be left of the budget when a run has ended: enough to see whether it stands, but no more than a part of the
     /// budget, or a small one would do for nothing.
-    fn reserve(&self, setup: &Setup) -> Duration {
+    pub(super) fn reserve(&self, setup: &Setup) -> Duration {
         let player = &self.bench.player;
         let budget = player.left() + player.elapsed();
         match self.is_finishing {

@@ -121,6 +121,11 @@ impl Image {
         self.code().sites.first().map(|site| self.places(*site)).is_some()
     }
 
+    /// Whether it is a Go program. It does not decode a file in which nothing can have been armed.
+    pub(crate) fn is_go(&self) -> bool {
+        self.code.get().is_some_and(|code| code.go.is_some())
+    }
+
     /// Whether this is a site. It does not decode a file in which nothing can have been armed.
     pub(crate) fn is_site(&self, address: u64) -> bool {
         self.code

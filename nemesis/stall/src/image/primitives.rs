@@ -2,11 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use iced_x86::{Decoder, DecoderOptions};
+use iced_x86::{Decoder, DecoderOptions, Instruction};
 use object::{Object as _, ObjectSymbol as _, ObjectSymbolTable as _, RelocationTarget};
 
 use super::functions::{self, Function};
-use super::sites::{self, Predecessor};
+use super::sites::{self, Callee, Predecessor};
 use super::{Elf, Image};
 
 /// The prefixes of such functions in the C library.
@@ -39,21 +39,41 @@ impl<'a> Primitives<'a> {
         }
     }
 
-    /// Whether this is an atomic operation, or a call of a function that has one.
+    /// Whether this is an atomic operation or a call of an imported primitive, or a call of a function that has either.
     pub(super) fn includes(&mut self, instruction: Predecessor) -> bool {
-        let Predecessor::Call(target) = instruction else {
-            return instruction == Predecessor::Atomic;
-        };
-        let decode = || {
-            let end = functions::at(self.functions, target).map(|it| it.end);
-            let code = self
-                .image
-                .bytes(target, end.map_or(STUB_BYTES, |end| end - target));
-            Decoder::with_ip(64, code.unwrap_or_default(), target, DecoderOptions::NONE)
-                .iter()
-                .any(|it| sites::is_atomic(&it) || self.slots.contains(&sites::target(&it)))
-        };
-        self.slots.contains(&target) || *self.decoded.entry(target).or_insert_with(decode)
+        match instruction {
+            Predecessor::Call(callee @ Callee::Code(address)) => {
+                if let Some(known) = self.decoded.get(&address) {
+                    return *known;
+                }
+                let synchronizes = |it| sites::is_atomic(&it) || self.is_imported(sites::callee(&it));
+                let result = match functions::at(self.functions, address) {
+                    Some(function) => self.decode(address, function.end - address).any(synchronizes),
+                    None => self.is_imported(callee),
+                };
+                self.decoded.insert(address, result);
+                result
+            }
+            Predecessor::Call(callee) => self.is_imported(callee),
+            Predecessor::Atomic => true,
+            Predecessor::Other => false,
+        }
+    }
+
+    /// Whether this is the slot of an imported primitive, or its stub.
+    fn is_imported(&self, callee: Callee) -> bool {
+        let is_slot = |callee| matches!(callee, Callee::Slot(slot) if self.slots.contains(&slot));
+        match callee {
+            Callee::Code(stub) if functions::at(self.functions, stub).is_none() => self
+                .decode(stub, STUB_BYTES)
+                .any(|it| is_slot(sites::callee(&it))),
+            _ => is_slot(callee),
+        }
+    }
+
+    fn decode(&self, address: u64, bytes: u64) -> impl Iterator<Item = Instruction> {
+        let code = self.image.bytes(address, bytes).unwrap_or_default();
+        Decoder::with_ip(64, code, address, DecoderOptions::NONE).into_iter()
     }
 }
 
@@ -86,6 +106,7 @@ mod tests {
         void increment(void) { counter++; }
         void calls_atomic(void) { increment(); }
         void unlocks(void) { pthread_mutex_unlock(&mutex); }
+        void calls_wrapper(void) { unlocks(); }
         void computes(void) { getpid(); }
         int main(void) { computes(); }";
 
@@ -104,10 +125,17 @@ mod tests {
                 let sites = image.sites(&[function.to_owned()]);
                 sites.iter().any(|site| image.follows_synchronization(*site))
             };
-            let functions = ["increment", "calls_atomic", "unlocks", "computes", "main"];
+            let functions = [
+                "increment",
+                "calls_atomic",
+                "unlocks",
+                "calls_wrapper",
+                "computes",
+                "main",
+            ];
             assert_eq!(
                 functions.map(synchronizes),
-                [true, true, true, false, false],
+                [true, true, true, true, false, false],
                 "{flag}"
             );
         }

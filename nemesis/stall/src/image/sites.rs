@@ -15,9 +15,17 @@ pub(super) struct Site {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Predecessor {
     Atomic,
-    /// A call of the function at this address, or of the one whose address is stored there.
-    Call(u64),
+    Call(Callee),
     Other,
+}
+
+/// What a call or a jump refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Callee {
+    Code(u64),
+    /// A fixed address that holds that of the code.
+    Slot(u64),
+    Unknown,
 }
 
 /// The sites in the code of a function that begins at `address`. `None` if the function must not have breakpoints:
@@ -37,7 +45,7 @@ pub(super) fn find(code: &[u8], address: u64) -> Option<Vec<Site>> {
             return None;
         }
         let current = match mnemonic {
-            Mnemonic::Call => Predecessor::Call(target(&instruction)),
+            Mnemonic::Call => Predecessor::Call(callee(&instruction)),
             _ if is_atomic(&instruction) => Predecessor::Atomic,
             _ => Predecessor::Other,
         };
@@ -59,11 +67,11 @@ pub(super) fn is_atomic(instruction: &Instruction) -> bool {
         || instruction.mnemonic() == Mnemonic::Xchg && instruction.op0_kind() == OpKind::Memory
 }
 
-/// The address to which an instruction branches, or the fixed one that it reads; 0 if it has neither.
-pub(super) fn target(instruction: &Instruction) -> u64 {
-    match instruction.is_ip_rel_memory_operand() {
-        true => instruction.ip_rel_memory_address(),
-        false => instruction.near_branch_target(),
+pub(super) fn callee(instruction: &Instruction) -> Callee {
+    match instruction.op0_kind() {
+        OpKind::NearBranch64 => Callee::Code(instruction.near_branch64()),
+        _ if instruction.is_ip_rel_memory_operand() => Callee::Slot(instruction.ip_rel_memory_address()),
+        _ => Callee::Unknown,
     }
 }
 

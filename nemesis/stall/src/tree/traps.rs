@@ -6,7 +6,7 @@ use nix::unistd::Pid;
 
 use super::Tree;
 use crate::image::Image;
-use crate::pace::Candidate;
+use crate::pace::{Candidate, Pace};
 use crate::process::{self, Memory};
 use crate::program::{Native, Program};
 use crate::protocol::Location;
@@ -66,15 +66,12 @@ impl Tree {
                 waited,
                 follows_synchronization: mapped.image.follows_synchronization(site),
             };
-            let admission = self
-                .node
-                .state()
-                .pace
-                .as_mut()
-                .map_or_default(|pace| pace.admit(candidate, now));
+            let mut state = self.node.state();
+            let admit = |pace: &mut Pace| (pace.admit(candidate, now), pace.order.time);
+            let (admission, time) = state.pace.as_mut().map_or_default(admit);
             self.processes
                 .entry(id)
-                .and_modify(|it| it.rotation.requeue(key, admission, now));
+                .and_modify(|it| it.rotation.requeue(key, admission, now, time));
         }
         true
     }

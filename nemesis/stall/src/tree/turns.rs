@@ -1,5 +1,6 @@
 //! The turns of a tree's processes. In each, one gets new breakpoints, or a stall of a running thread.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use nix::sys::ptrace;
@@ -21,9 +22,7 @@ impl Tree {
     pub(super) fn tick(&mut self, now: Instant) -> Option<()> {
         self.ticks += 1;
         let count = self.processes.len();
-        // A stalled thread of a runtime delays its next collection of garbage, and thereby all others.
-        let has_runtime = self.programs.values().any(|it| matches!(it, Program::Runtime));
-        let workers = if has_runtime { count } else { self.threads.len() };
+        let workers = self.workers();
         let (id, process) = self.processes.iter_mut().nth(self.ticks.checked_rem(count)?)?;
         let order = {
             let mut state = self.node.state();
@@ -46,6 +45,19 @@ impl Tree {
             _ => {}
         }
         Some(())
+    }
+
+    /// How many threads can work independently of a stalled one.
+    fn workers(&self) -> usize {
+        let mut threads = BTreeMap::<Pid, usize>::new();
+        self.threads
+            .values()
+            .for_each(|id| *threads.entry(*id).or_default() += 1);
+        let workers = |(id, threads): (Pid, usize)| {
+            let program = self.programs.get(&self.processes.get(&id)?.layout)?;
+            Some(threads.min(program.workers_max()))
+        };
+        threads.into_iter().filter_map(workers).sum()
     }
 
     fn stall_running_thread(&self, process: Pid, now: Instant) -> Option<()> {

@@ -243,7 +243,7 @@ async fn execute_steps(
     steps: &[Step],
 ) -> Result<Vec<Content>, RequestFailure> {
     session
-        .begin(read_mode, steps.iter().all(|step| matches!(step, Step::Read(_))))
+        .begin(read_mode, steps.iter().all(Step::is_read))
         .await
         .map_err(RequestFailure::before_commit)?;
     let mut results = Vec::with_capacity(steps.len());

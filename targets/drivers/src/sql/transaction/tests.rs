@@ -18,6 +18,7 @@ struct Rows {
     /// Whether it has stopped responding to reads.
     is_silent: bool,
     levels: Vec<String>,
+    read_only: Vec<bool>,
     padding: Padding,
     commit_lock: Option<Arc<Mutex<()>>>,
 }
@@ -38,8 +39,9 @@ impl Session for Rows {
         self.commit_lock.clone()
     }
 
-    async fn begin(&mut self, read_mode: &str, _is_read_only: bool) -> Result<(), StatementError> {
+    async fn begin(&mut self, read_mode: &str, is_read_only: bool) -> Result<(), StatementError> {
         self.levels.push(read_mode.to_owned());
+        self.read_only.push(is_read_only);
         self.open = self.held.clone();
         Ok(())
     }
@@ -105,6 +107,7 @@ async fn transactions_read_their_own_and_earlier_writes() {
         json!({"0": -3, "1": 3})
     );
     assert_eq!(rows.levels[0], "serializable");
+    assert_eq!(rows.read_only, [false, false, true]);
 }
 
 #[tokio::test]
