@@ -59,8 +59,8 @@ pub(super) fn candidates(stored: &Stored) -> Vec<(String, Setup)> {
     .concat()
 }
 
-/// The run with its stalls at the first of `sites`, and at all of them. If the summary names only stalls, it has no other faults.
-fn at_sites(whole: &Setup, named: &[usize], sites: &[String]) -> Vec<(String, Setup)> {
+/// The run with its stalls at each set of sites. If the summary names only stalls, it has no other faults.
+fn at_sites(whole: &Setup, named: &[usize], sets: &[Vec<String>]) -> Vec<(String, Setup)> {
     let timeline = whole.timeline();
     let is_stall = |place: &usize| timeline.schedule.events[*place].variant.kind() == FaultKind::Stall;
     let base = match named.last().filter(|_| named.iter().all(is_stall)) {
@@ -74,12 +74,9 @@ fn at_sites(whole: &Setup, named: &[usize], sites: &[String]) -> Vec<(String, Se
         }
         None => whole.clone(),
     };
-    let at = |sites: &[String]| (sites::describe(sites), base.with_sites(sites));
-    let subsets = sites
-        .get(..1)
-        .into_iter()
-        .chain(Some(sites).filter(|it| it.len() > 1));
-    subsets.map(at).collect()
+    sets.iter()
+        .map(|sites| (sites::describe(sites), base.with_sites(sites)))
+        .collect()
 }
 
 fn of(whole: &Setup, named: &[usize], seen_ms: Option<u64>, has_lost_service: bool) -> Vec<(String, Setup)> {

@@ -21,21 +21,17 @@ const SUSPECTS_MAX: usize = 16;
 /// How many sites a line of progress names.
 const LISTED_MAX: usize = 3;
 
-/// The most precise name of its site.
-fn site(stall: &Stall) -> Option<&String> {
-    stall.line.as_ref().or(stall.function.as_ref())
-}
-
-/// The sites that may have caused the anomaly of a run, the most likely first.
-pub(super) fn suspects(results: &RunResults, anomaly_ns: Option<u64>) -> Vec<String> {
-    let stalls = cause::stalls::suspects(results, anomaly_ns).into_iter();
-    let mut sites = BTreeSet::new();
-    stalls
-        .filter_map(site)
-        .filter(|it| sites.insert(*it))
-        .take(SUSPECTS_MAX)
-        .cloned()
-        .collect()
+/// The sets of sites that may have caused the anomaly of a run, each with the most likely first: the lines of the stalls around
+/// it, and their functions. A function has more sites, so its race is less frequent, but the same number covers more stalls.
+pub(super) fn suspects(results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Vec<String>> {
+    let stalls = cause::stalls::suspects(results, anomaly_ns);
+    let names = |name: fn(&Stall) -> Option<&String>| {
+        let (all, mut seen) = (stalls.iter().filter_map(|it| name(it)), BTreeSet::new());
+        Vec::from_iter(all.filter(|it| seen.insert(*it)).take(SUSPECTS_MAX).cloned())
+    };
+    let mut sets = vec![names(|it| it.line.as_ref()), names(|it| it.function.as_ref())];
+    sets.retain(|it| !it.is_empty());
+    sets
 }
 
 impl Setup {
@@ -45,6 +41,10 @@ impl Setup {
         faults
             .find(|it| it.variant.kind() == FaultKind::Stall)
             .map(|it| &it.stalls.sites[..])
+    }
+
+    pub(super) fn has_several_sites(&self) -> bool {
+        self.sites().is_some_and(|it| it.len() > 1)
     }
 
     /// Its sites, each with the function that a run has shown it to be in.
@@ -87,16 +87,14 @@ fn rank(sites: &mut [String], results: &RunResults) {
 }
 
 impl Bench {
-    /// A candidate with as few of its sites as are needed, and its description; `None` if it has fewer than two.
+    /// A candidate with as few of its sites as are needed, and its description; `None` if no half of them fails.
     pub(super) fn narrow(&mut self, setup: &Setup, bugs: &[Bug]) -> Result<Option<(String, Setup)>, Stop> {
-        let Some(sites) = setup.sites().filter(|it| it.len() > 1) else {
-            return Ok(None);
-        };
         // The result must still be measured.
         let reserve = MEASURED * self.player.estimate(setup);
-        let halves = self.halve(setup, sites, bugs, reserve)?;
-        let sites = halves.last().map_or(sites, Vec::as_slice);
-        Ok(Some((describe(sites), setup.with_sites(sites))))
+        let halves = self.halve(setup, setup.sites().unwrap_or_default(), bugs, reserve)?;
+        Ok(halves
+            .last()
+            .map(|sites| (describe(sites), setup.with_sites(sites))))
     }
 
     /// Halves ranked sites while a half fails, and returns those halves. One failure is enough for each step, because fewer
@@ -111,7 +109,9 @@ impl Bench {
         let (mut halves, mut whole) = (Vec::new(), sites.to_vec());
         'halving: while whole.len() > 1 {
             let others = whole.split_off(whole.len().div_ceil(2));
-            for mut half in [whole.clone(), others.clone(), whole, others] {
+            // Once a half has failed, one of its own is likely to, and is worth a second attempt.
+            let attempts = if halves.is_empty() { 2 } else { 4 };
+            for mut half in [whole, others].into_iter().cycle().take(attempts) {
                 match self.fails_once(&setup.with_sites(&half), bugs, reserve) {
                     Ok(Some(results)) => {
                         rank(&mut half, &results);

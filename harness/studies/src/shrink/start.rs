@@ -98,11 +98,12 @@ pub(super) fn choose(
         .unwrap_or_default();
     let mut waiting = VecDeque::from_iter(candidates.iter().cloned());
     while let Some((origin, what, setup)) = waiting.pop_front() {
-        let is_new_part = origin == Origin::Diagnosis && !setup.is_repeated();
-        let narrowed = is_new_part.then(|| bench.narrow(&setup, bugs)).transpose()?;
-        let narrowed = narrowed.flatten().filter(|(_, less)| *less != setup);
-        let was_narrowed = narrowed.is_some();
-        let (what, setup) = narrowed.unwrap_or((what, setup));
+        let was_narrowed = origin == Origin::Diagnosis && !setup.is_repeated() && setup.has_several_sites();
+        let candidate = match was_narrowed {
+            true => bench.narrow(&setup, bugs)?,
+            false => Some((what, setup)),
+        };
+        let Some((what, setup)) = candidate else { continue };
         let player = &bench.player;
         let is_part = [Origin::Diagnosis, Origin::Episode].contains(&origin);
         let failing = player.estimate(&setup);
@@ -117,7 +118,7 @@ pub(super) fn choose(
         if is_part && failing.max(reserved) > player.left() {
             continue;
         }
-        let goal = if origin == Origin::Diagnosis {
+        let goal = if origin == Origin::Diagnosis && !was_narrowed {
             Goal::Reliable
         } else {
             Goal::Rate
@@ -156,6 +157,7 @@ pub(super) fn choose(
         };
         // The original may fail more often than a part that has passed once.
         let is_enough = match is_part {
+            true if was_narrowed => measured.is_reliable(),
             true => measured.tally.failed == measured.tally.of,
             false => !has_episodes || measured.is_reliable(),
         };
