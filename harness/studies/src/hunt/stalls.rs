@@ -17,6 +17,9 @@ use crate::workload::Random;
 const MARGIN_MS: u64 = 500;
 /// A few times the duration of a transaction. A longer stall soon blocks all others on the locks of its own.
 const TRANSACTION_MS: u64 = 5;
+/// After a series of crashes, some are omitted. A periodic task, such as a snapshot, runs only if a node stays up for seconds.
+const SERIES: usize = 3;
+const OMITTED: usize = 5;
 
 /// Stalls under many requests, most of them for a few keys. `turn` counts these runs.
 pub(super) fn contended(field: &Field, turn: u64, load_ms: u64, random: &mut Random) -> Trial {
@@ -42,13 +45,17 @@ pub(super) fn contended(field: &Field, turn: u64, load_ms: u64, random: &mut Ran
     trial(field, load, load_ms, vec![stall])
 }
 
-/// Stalls, and crashes of all nodes in a row. `None` if nothing may crash.
+/// Stalls, and series of crashes of all nodes. `None` if nothing may crash.
 pub(super) fn with_crashes(field: &Field, times: Times, load_ms: u64, random: &mut Random) -> Option<Trial> {
     let crash = [FaultKind::Power, FaultKind::Kill]
         .into_iter()
         .find(|it| field.has_kind(*it))?;
     let nodes = field.sizes[0].into();
-    let mut faults = crashes::draw(crash.at(NodeSet::All), nodes, times.start_ms, load_ms, random).events;
+    let in_a_row = crashes::draw(crash.at(NodeSet::All), nodes, times.start_ms, load_ms, random).events;
+    let series = in_a_row
+        .chunks(SERIES + OMITTED)
+        .flat_map(|it| it.iter().take(SERIES));
+    let mut faults = Vec::from_iter(series.cloned());
     faults.insert(0, stall(load_ms, random));
     let load = Load::RacesToDisk.flags(
         field,
