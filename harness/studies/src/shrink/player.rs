@@ -56,6 +56,24 @@ pub(super) trait Play {
         reserve: Duration,
     ) -> std::result::Result<Played, Stop>;
 
+    /// How many runs the host can sustain at once.
+    fn jobs(&self) -> usize {
+        1
+    }
+
+    /// Executes these runs of similar length at once. The next calls of `play` must ask for them in this order.
+    ///
+    /// # Errors
+    /// As `play`.
+    fn play_ahead(
+        &mut self,
+        _setup: &Setup,
+        _runs: &[&Options],
+        _reserve: Duration,
+    ) -> std::result::Result<(), Stop> {
+        Ok(())
+    }
+
     /// The runs of the last setup that were completed but not returned.
     fn take_unused(&mut self) -> Vec<(RunResults, PathBuf)> {
         Vec::new()
@@ -112,12 +130,12 @@ impl Player {
         })
     }
 
-    /// Completes `jobs` runs with the same options.
-    fn run(&mut self, options: &Options, jobs: usize) -> std::result::Result<(), Stop> {
-        let batch: Result<_> = (0..jobs).map(|_| Trial::run(options)).collect();
+    /// Completes these runs at once, and leaves the first at the end of `ready`.
+    fn run(&mut self, runs: &[&Options]) -> std::result::Result<(), Stop> {
+        let batch: Result<_> = runs.iter().rev().map(|options| Trial::run(options)).collect();
         let batch = batch.map_err(Stop::Failed)?;
         let cpu_before = children_cpu_seconds();
-        let finished: Result<_> = self.trials.run_all(batch, jobs).into_iter().collect();
+        let finished: Result<_> = self.trials.run_all(batch, runs.len()).into_iter().collect();
         if let Some(exit) = self.trials.interrupted() {
             self.ready = finished.unwrap_or_default();
             return Err(Stop::Signal(exit));
@@ -154,6 +172,29 @@ impl Play for Player {
 
     fn runs(&self) -> u32 {
         self.runs
+    }
+
+    fn jobs(&self) -> usize {
+        self.jobs
+    }
+
+    fn play_ahead(
+        &mut self,
+        setup: &Setup,
+        runs: &[&Options],
+        reserve: Duration,
+    ) -> std::result::Result<(), Stop> {
+        if self.estimate(setup) + reserve > self.left() {
+            return Err(Stop::Budget);
+        }
+        let earlier = runs_in(&self.store);
+        self.run(runs).inspect_err(|_| {
+            // A run that is interrupted while it starts prints no results, and so does not name its directory.
+            runs_in(&self.store)
+                .iter()
+                .filter(|it| !earlier.contains(it) && results_in(it).is_none())
+                .for_each(|it| remove(it));
+        })
     }
 
     fn take_unused(&mut self) -> Vec<(RunResults, PathBuf)> {
@@ -200,17 +241,7 @@ impl Play for Player {
     ) -> std::result::Result<Played, Stop> {
         if self.ready.is_empty() {
             let jobs = if setup.is_repeated() { self.jobs } else { 1 };
-            if self.estimate(setup) + reserve > self.left() {
-                return Err(Stop::Budget);
-            }
-            let earlier = runs_in(&self.store);
-            self.run(options, jobs).inspect_err(|_| {
-                // A run that is interrupted while it starts prints no results, and so does not name its directory.
-                runs_in(&self.store)
-                    .iter()
-                    .filter(|it| !earlier.contains(it) && results_in(it).is_none())
-                    .for_each(|it| remove(it));
-            })?;
+            self.play_ahead(setup, &vec![options; jobs], reserve)?;
         }
         let run = self.ready.pop().expect("at least one run was completed");
         if run.was_rejected() {

@@ -13,6 +13,7 @@ use super::player::Stop;
 use super::rule::Tally;
 use super::setup::Setup;
 use super::trial::{Bench, Shown, Shrinker, empty_step};
+use crate::options::Options;
 use crate::report::cause;
 use crate::trials::retention::remove;
 
@@ -87,60 +88,80 @@ fn rank(sites: &mut [String], results: &RunResults) {
 }
 
 impl Bench {
-    /// A candidate with as few of its sites as are needed, and its description; `None` if no half of them fails.
+    /// A candidate with as few of its sites as are needed, and its description; `None` if no part of them fails.
     pub(super) fn narrow(&mut self, setup: &Setup, bugs: &[Bug]) -> Result<Option<(String, Setup)>, Stop> {
         // The result must still be measured.
         let reserve = MEASURED * self.player.estimate(setup);
-        let halves = self.halve(setup, setup.sites().unwrap_or_default(), bugs, reserve)?;
-        Ok(halves
+        let parts = self.divide(setup, setup.sites().unwrap_or_default(), bugs, reserve)?;
+        Ok(parts
             .last()
             .map(|sites| (describe(sites), setup.with_sites(sites))))
     }
 
-    /// Halves ranked sites while a half fails, and returns those halves. One failure is enough for each step, because fewer
-    /// sites only make the race more frequent. Each failure ranks them again, so the first half usually has the cause.
-    fn halve(
+    /// Divides ranked sites while a part fails, and returns those parts. One failure is enough for each step, because fewer
+    /// sites only make the race more frequent. There are as many parts as can run at once, and at least two.
+    fn divide(
         &mut self,
         setup: &Setup,
         sites: &[String],
         bugs: &[Bug],
         reserve: Duration,
     ) -> Result<Vec<Vec<String>>, Stop> {
-        let (mut halves, mut whole) = (Vec::new(), sites.to_vec());
-        'halving: while whole.len() > 1 {
-            let others = whole.split_off(whole.len().div_ceil(2));
-            // Once a half has failed, one of its own is likely to, and is worth a second attempt.
-            let attempts = if halves.is_empty() { 2 } else { 4 };
-            for mut half in [whole, others].into_iter().cycle().take(attempts) {
-                match self.fails_once(&setup.with_sites(&half), bugs, reserve) {
-                    Ok(Some(results)) => {
-                        rank(&mut half, &results);
-                        halves.push(half.clone());
-                        whole = half;
-                        continue 'halving;
-                    }
-                    Ok(None) => {}
-                    Err(Stop::Budget) => break,
-                    Err(stop) => return Err(stop),
-                }
+        let mut failed: Vec<Vec<String>> = Vec::new();
+        loop {
+            let (whole, jobs) = (failed.last().map_or(sites, Vec::as_slice), self.player.jobs());
+            let parts = Vec::from_iter(whole.chunks(whole.len().div_ceil(jobs.max(2)).max(1)));
+            // Once a part has failed, one of its own is likely to, and is worth a second attempt.
+            let attempts = parts.repeat(if failed.is_empty() { 1 } else { 2 });
+            let batches = attempts.chunks(jobs).filter(|_| parts.len() > 1);
+            let mut outcomes = batches.map(|batch| self.first_failing(setup, batch, bugs, reserve));
+            match outcomes.find_map(Result::transpose) {
+                Some(Ok(part)) => failed.push(part),
+                None | Some(Err(Stop::Budget)) => return Ok(failed),
+                Some(Err(stop)) => return Err(stop),
             }
-            break;
         }
-        Ok(halves)
+    }
+
+    /// Runs each part once. Returns the first that shows one of the bugs, ranked by its run.
+    fn first_failing(
+        &mut self,
+        setup: &Setup,
+        parts: &[&[String]],
+        bugs: &[Bug],
+        reserve: Duration,
+    ) -> Result<Option<Vec<String>>, Stop> {
+        let mut runs = Vec::new();
+        for part in parts {
+            let setup = setup.with_sites(part);
+            runs.push((
+                self.player.options(&setup, &self.name).map_err(Stop::Failed)?,
+                setup,
+            ));
+        }
+        let options = Vec::from_iter(runs.iter().map(|(options, _)| options));
+        let outcomes = self.player.play_ahead(setup, &options, reserve).and_then(|()| {
+            let play = |(options, setup): &(Options, Setup)| self.fails_once(setup, options, bugs, reserve);
+            runs.iter().map(play).collect::<Result<Vec<_>, _>>()
+        });
+        self.discard(None);
+        Ok(parts.iter().zip(outcomes?).find_map(|(part, results)| {
+            let mut sites = part.to_vec();
+            rank(&mut sites, &*results?);
+            Some(sites)
+        }))
     }
 
     /// The results of one run, if it shows one of the bugs.
     fn fails_once(
         &mut self,
         setup: &Setup,
+        options: &Options,
         bugs: &[Bug],
         reserve: Duration,
     ) -> Result<Option<Box<RunResults>>, Stop> {
-        let options = self.player.options(setup, &self.name).map_err(Stop::Failed)?;
         let (mut step, mut failed) = (empty_step(&describe(setup.sites().unwrap_or_default())), None);
-        let shown = self.run(setup, &options, reserve, &mut step);
-        self.discard(None);
-        if let Shown::Broken(results, directory) = shown? {
+        if let Shown::Broken(results, directory) = self.run(setup, options, reserve, &mut step)? {
             let bug = bugs
                 .iter()
                 .map(|it| it.widened(Scope::Anomalies))
@@ -165,10 +186,10 @@ impl Shrinker {
         'narrowing: while let Some(all) = self.ranked_sites().filter(|it| it.len() > 1) {
             let setup = self.best.setup.clone();
             let reserve = self.reserve(&setup) + MEASURED * self.bench.player.estimate(&setup);
-            let halves = self
+            let parts = self
                 .bench
-                .halve(&setup, &all, std::slice::from_ref(&self.bug), reserve)?;
-            for sites in halves.iter().rev() {
+                .divide(&setup, &all, std::slice::from_ref(&self.bug), reserve)?;
+            for sites in parts.iter().rev() {
                 if self.fails(&describe(sites), &setup.with_sites(sites))? {
                     continue 'narrowing;
                 }
@@ -201,5 +222,38 @@ pub(super) fn describe(sites: &[String]) -> String {
     match sites.len() {
         ..=LISTED_MAX => format!("stalls only at {}", sites.join(", ")),
         count => format!("stalls only at {count} sites"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splitbrain_runner::config::registry::Registry;
+
+    use super::*;
+    use crate::config::configure;
+    use crate::shrink::bug::tests::bug;
+    use crate::shrink::confirm::tests::bench;
+    use crate::shrink::target::tests::target;
+
+    /// What remains of the sites 0 to `count`, if only a stall at site 11 causes the bug.
+    fn narrowed(count: u32) -> Option<Vec<String>> {
+        let options = Options::from_command("splitbrain run --nemesis stall --seed 1").unwrap();
+        let plan = configure(options, &Registry::default()).unwrap();
+        let sites = Vec::from_iter((0..count).map(|it| it.to_string()));
+        let setup = Setup::new(&plan, plan.faults.schedule.clone()).with_sites(&sites);
+        let rate = |setup: &Setup| f64::from(setup.sites().unwrap().iter().any(|it| it == "11"));
+        let narrowed = bench(rate, 1).narrow(&setup, &[bug(&target("log", "lost-write"))]);
+        narrowed
+            .unwrap()
+            .map(|(_, setup)| setup.sites().unwrap().to_vec())
+    }
+
+    #[test]
+    fn the_sites_are_divided_until_the_cause_remains() {
+        assert_eq!(
+            [13, 16].map(narrowed),
+            [(); 2].map(|()| Some(vec!["11".to_owned()]))
+        );
+        assert_eq!(narrowed(8), None);
     }
 }
