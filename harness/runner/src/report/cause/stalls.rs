@@ -15,7 +15,8 @@ const SLACK_NS: u64 = 4_000_000;
 /// A crash is noticed some time after the stall that caused it.
 const BEFORE_CRASH_NS: u64 = 1_000_000_000;
 
-/// The stalls around the first anomaly, which is at `anomaly_ns`. The most likely cause is first, and each place occurs once.
+/// The stalls around the first anomaly, which is at `anomaly_ns`. The most likely cause is first, and each place occurs once
+/// for each node.
 #[must_use]
 pub fn suspects(results: &RunResults, anomaly_ns: Option<u64>) -> Vec<&Stall> {
     let ops = results.counterexample.iter().flat_map(|it| &it.ops);
@@ -27,24 +28,38 @@ pub fn suspects(results: &RunResults, anomaly_ns: Option<u64>) -> Vec<&Stall> {
         // The first operation only wrote the state in which the others began.
         intervals.remove(0);
     }
-    rank(results.faults.iter().flat_map(|fault| &fault.stalls), &intervals)
+    let answered = results.counterexample.iter().flat_map(|it| &it.answered);
+    let nodes = BTreeSet::from_iter(answered.map(|it| it.node.as_str()));
+    rank(
+        results.faults.iter().flat_map(|fault| &fault.stalls),
+        &intervals,
+        &nodes,
+    )
 }
 
-/// Orders the stalls between the first and the last of these operations.
-fn rank<'a>(stalls: impl Iterator<Item = &'a Stall>, ops: &[Range<u64>]) -> Vec<&'a Stall> {
+/// Orders the stalls between the first and the last of these operations, to which `nodes` responded.
+fn rank<'a>(
+    stalls: impl Iterator<Item = &'a Stall>,
+    ops: &[Range<u64>],
+    nodes: &BTreeSet<&str>,
+) -> Vec<&'a Stall> {
     let (Some(first), Some(end_ns)) = (ops.first(), ops.iter().map(|op| op.end).max()) else {
         return Vec::new();
     };
-    let mut ranked =
-        Vec::from_iter(stalls.filter(|it| it.stop_ns > first.start && it.start_ns < end_ns + SLACK_NS));
+    let mut ranked = Vec::from_iter(
+        stalls.filter(|it| it.stop_ns + SLACK_NS > first.start && it.start_ns < end_ns + SLACK_NS),
+    );
     ranked.sort_by_key(|stall| {
         // The last operation often only observes the damage, so the others count twice.
         let of_op = |op: &Range<u64>| weight(&stall.interval_ns(), op) * (1 + u32::from(op.end < end_ns));
         let weight: u32 = ops.iter().map(of_op).sum();
-        (Reverse(weight), stall.start_ns)
+        (
+            Reverse((weight, nodes.contains(stall.node.as_str()))),
+            stall.start_ns,
+        )
     });
     let mut places = BTreeSet::new();
-    ranked.retain(|it| places.insert((&it.function, &it.line, &it.thread)));
+    ranked.retain(|it| places.insert((&it.node, &it.function, &it.line, &it.thread)));
     ranked
 }
 
@@ -53,8 +68,8 @@ fn weight(stall: &Range<u64>, op: &Range<u64>) -> u32 {
     let is_passed = stall.start <= op.start && op.end <= stall.end;
     let is_within = op.start <= stall.start && stall.end <= op.end;
     let has_delayed = is_within && (is_near(op.start, stall.start) || is_near(op.end, stall.end));
-    // A stall may also begin just after the response that it should have preceded.
-    let overlaps = stall.start < op.end + SLACK_NS && op.start < stall.end;
+    // A stall may also begin just after the response that it should have preceded, or end just before the request.
+    let overlaps = stall.start < op.end + SLACK_NS && op.start < stall.end + SLACK_NS;
     u32::from(overlaps) + 2 * u32::from(is_passed) + 3 * u32::from(has_delayed)
 }
 
@@ -80,8 +95,24 @@ mod tests {
             ("later", 400..500),
         ]
         .map(stall);
-        let ranked = rank(stalls.iter(), &[100..202, 150..152, 300..301].map(ns));
+        let ranked = rank(
+            stalls.iter(),
+            &[100..202, 150..152, 300..301].map(ns),
+            &BTreeSet::new(),
+        );
         let names = Vec::from_iter(ranked.iter().filter_map(|it| it.function.as_deref()));
         assert_eq!(names, ["window", "overlapping", "between"]);
+    }
+
+    #[test]
+    fn a_place_is_listed_for_each_node_and_first_for_one_that_responded() {
+        let stall = |node: &str| Stall {
+            node: node.to_owned(),
+            stop_ns: 100,
+            ..Stall::default()
+        };
+        let stalls = ["n3", "n3", "n1"].map(stall);
+        let ranked = rank(stalls.iter(), &[102..104, 105..107], &["n1"].into());
+        assert_eq!(Vec::from_iter(ranked.iter().map(|it| &it.node)), ["n1", "n3"]);
     }
 }
