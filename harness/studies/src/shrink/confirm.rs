@@ -30,6 +30,10 @@ impl Shrinker {
             self.fresh = Some(fresh);
         }
         self.best = self.standing.clone();
+        if matches!(weak, Err(Stop::Budget)) {
+            let text = "the budget ended before the last steps were confirmed, so they are reverted";
+            self.bench.progress.say(text);
+        }
         let weak = weak?;
         let given_back = &taken[weak..];
         if !given_back.is_empty() {
