@@ -29,6 +29,7 @@ const STREAK_MAX: u32 = 8;
 const THREADS_PER_STALL: usize = 8;
 /// With more, one of the stalled threads would nearly always hold a lock that the others need.
 const STALLS_MAX: usize = 4;
+
 /// A thread that could be stalled.
 pub(crate) struct Candidate {
     pub(crate) process: Pid,
