@@ -8,13 +8,8 @@ use crate::pace::Admission;
 
 /// The most sites in one batch. It bounds how many an idle process accumulates.
 const BATCH_MAX: usize = 64;
-/// One rare site is armed again after each period of this many full stalls. If all were at once, the first sites of a periodic
-/// task would get all its stalls, and leave no time for hot code.
-const STALLS_PER_RARE_TURN: u32 = 4;
-/// How many of those turns can be made up for at once.
-const LATE_TURNS_MAX: u32 = 8;
 /// The other rare sites wait for one that has missed its stall for at most the time of this many full stalls.
-const OWED_STALLS_MAX: u32 = 32;
+const OWED_STALLS_MAX: u32 = 100;
 
 struct Armed {
     since: Instant,
@@ -35,14 +30,12 @@ pub(crate) struct Cycle {
     inherited: Vec<u64>,
     /// The sites that were reached without getting a stall, and how long they have been armed.
     passed: VecDeque<(u64, Duration)>,
-    /// The sites that had a stall.
-    hot: VecDeque<u64>,
-    rare: VecDeque<u64>,
-    next_rare_turn: Option<Instant>,
-    /// The site of the last such turn.
-    last_rare: Option<u64>,
-    /// When each rare site that has missed a stall is likely to have been reached again. No other gets a second before.
-    owed_until: Option<Instant>,
+    /// The sites that had a stall, with the time of their last turn.
+    hot: VecDeque<(Instant, u64)>,
+    rare: VecDeque<(Instant, u64)>,
+    /// The rare sites that have missed a stall, and when each is likely to have been reached again. Until then, no other
+    /// gets a second one.
+    owed: HashMap<u64, Instant>,
 }
 
 impl Cycle {
@@ -70,18 +63,20 @@ impl Cycle {
                 None => self.inherited.push(site),
             }
         }
-        self.owed_until = None;
+        self.owed.clear();
         self
     }
 
-    /// The sites to arm next, of which about one will be reached soon. `time` is the duration of a full stall.
-    pub(crate) fn next_batch(&mut self, now: Instant, time: Duration) -> Vec<u64> {
+    /// The sites to arm next, of which about one will be reached soon.
+    pub(crate) fn next_batch(&mut self, now: Instant) -> Vec<u64> {
         let inherited = self.inherited.len().saturating_sub(BATCH_MAX);
         let mut batch = Vec::from_iter(self.inherited.drain(inherited..).map(|site| (site, None)));
-        batch.extend(self.next_rare(now, time).map(|site| (site, Some(Duration::ZERO))));
-        match self.next_known() {
-            Some((site, waited)) => batch.push((site, Some(waited))),
-            None => batch.extend(self.next_untried().map(|site| (site, None))),
+        if let Some((site, waited)) = self.passed.pop_front() {
+            batch.push((site, Some(waited)));
+        } else if self.tried < self.sites.len() {
+            batch.extend(self.next_untried().map(|site| (site, None)));
+        } else {
+            batch.extend(self.next_stalled(now).map(|site| (site, Some(Duration::ZERO))));
         }
         self.armed.extend(
             batch
@@ -91,20 +86,18 @@ impl Cycle {
         batch.into_iter().map(|(site, _)| site).collect()
     }
 
-    fn next_rare(&mut self, now: Instant, time: Duration) -> Option<u64> {
-        let is_due = self.next_rare_turn.max(self.owed_until) <= Some(now);
-        let site = self.rare.pop_front_if(|_| is_due)?;
-        let period = time * STALLS_PER_RARE_TURN;
-        let due = self.next_rare_turn.max(now.checked_sub(period * LATE_TURNS_MAX));
-        self.next_rare_turn = Some(due.unwrap_or(now) + period);
-        self.last_rare = Some(site);
-        Some(site)
-    }
-
-    fn next_known(&mut self) -> Option<(u64, Duration)> {
-        let has_tried_all = self.tried == self.sites.len();
-        let hot = || Some((self.hot.pop_front_if(|_| has_tried_all)?, Duration::ZERO));
-        self.passed.pop_front().or_else(hot)
+    /// The next hot site, and the rare ones whose last turn was earlier.
+    fn next_stalled(&mut self, now: Instant) -> impl Iterator<Item = u64> {
+        self.owed.retain(|_, until| *until > now);
+        let hot = self.hot.pop_front();
+        let is_due = |rare: &(Instant, u64)| self.owed.is_empty() && hot.is_none_or(|hot| *rare < hot);
+        let due = self
+            .rare
+            .iter()
+            .take(BATCH_MAX)
+            .take_while(|it| is_due(it))
+            .count();
+        self.rare.drain(..due).chain(hot).map(|(_, site)| site)
     }
 
     fn next_untried(&mut self) -> impl Iterator<Item = u64> {
@@ -132,21 +125,14 @@ impl Cycle {
             return;
         };
         self.reached += usize::from(armed.waited.is_none());
-        // Code that has become hot, as on a new leader, must not leave the rare sites at their slow pace.
-        if self
-            .last_rare
-            .take_if(|it| *it == site && waited < time)
-            .is_some()
-        {
-            self.next_rare_turn = None;
-        }
+        self.owed.remove(&site);
         match (admission.is_stalled, admission.is_rare) {
-            (true, true) => self.rare.push_back(site),
-            (true, false) => self.hot.push_back(site),
+            (true, true) => self.rare.push_back((armed.since, site)),
+            (true, false) => self.hot.push_back((armed.since, site)),
             (false, is_rare) => {
                 self.passed.push_back((site, waited));
                 let again = is_rare.then(|| now + (now - armed.since).min(time * OWED_STALLS_MAX));
-                self.owed_until = self.owed_until.max(again);
+                self.owed.extend(again.map(|again| (site, again)));
             }
         }
     }

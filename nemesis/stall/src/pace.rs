@@ -16,9 +16,11 @@ use crate::protocol::{Location, Order, Stall};
 
 /// A short stall lasts this part of a full one.
 const SHORT_DIVISOR: u32 = 10;
-/// One of so many stalls is full, at a site that has none, one or both of these properties: it is rare, and it follows a
-/// synchronization.
-const STALLS_PER_FULL: [u64; 3] = [20, 4, 1];
+/// One of so many stalls is full, at an ordinary site and at one that follows a synchronization.
+const STALLS_PER_FULL: [u32; 2] = [20, 4];
+/// A site that was armed for longer than the time of this many full stalls has fewer stalls than the others, so a
+/// proportionally larger part of them is full.
+const ROUND_STALLS: u32 = 20;
 /// A gap lasts this part of a stall.
 const GAP_DIVISOR: u32 = 4;
 /// A site is rare if it was armed for this many times the duration of a full stall, without getting one.
@@ -94,14 +96,14 @@ impl Pace {
 
     /// Stalls the thread if it has its turn.
     pub(crate) fn admit(&mut self, candidate: Candidate, now: Instant) -> Admission {
-        let is_rare = candidate.waited >= self.order.time * RARE_STALLS;
         let Candidate {
             process,
             thread,
             at,
+            waited,
             follows_synchronization,
-            ..
         } = candidate;
+        let is_rare = waited >= self.order.time * RARE_STALLS;
         if self.is_open(now) {
             self.streak = Duration::ZERO;
         } else if !(is_rare && self.streak < self.order.time * STREAK_MAX && self.make_room(now)) {
@@ -110,10 +112,12 @@ impl Pace {
                 is_rare,
             };
         }
-        let stalls_per_full = STALLS_PER_FULL[usize::from(is_rare) + usize::from(follows_synchronization)];
+        let round = self.order.time * ROUND_STALLS;
+        let time_per_full = round * STALLS_PER_FULL[usize::from(follows_synchronization)];
+        let chance = waited.max(round).div_duration_f64(time_per_full);
+        let draw = mix((self.order.seed, self.stalls.len())) as f64 / u64::MAX as f64;
         // There are few named sites, so each of those gets only full stalls.
-        let is_full = !self.order.sites.is_empty()
-            || mix((self.order.seed, self.stalls.len())).is_multiple_of(stalls_per_full);
+        let is_full = !self.order.sites.is_empty() || draw < chance;
         let time = self.order.time / if is_full { 1 } else { SHORT_DIVISOR };
         self.streak += time;
         self.active.push(Active {
@@ -180,7 +184,7 @@ mod tests {
     /// How long a site was armed, and whether it follows a synchronization.
     type Site = (u64, bool);
     const HOT: Site = (1, false);
-    const RARE_AFTER_LOCK: Site = (3_000, true);
+    const RARE_AFTER_LOCK: Site = (8_000, true);
 
     /// The durations of the stalls, if threads of one process reach sites at these times, in ascending order.
     fn durations_ms(hits: impl IntoIterator<Item = (u64, Site)>) -> Vec<u128> {
@@ -220,7 +224,7 @@ mod tests {
         for (site, expected) in [
             (HOT, 30..70),
             ((1, true), 200..300),
-            ((3_000, false), 200..300),
+            ((10_000, false), 200..300),
             (RARE_AFTER_LOCK, 1_000..1_001),
         ] {
             let durations = durations_ms((0..1_000).map(|turn| (turn * 200, site)));

@@ -40,12 +40,12 @@ impl Rotation {
         }
     }
 
-    /// The sites to arm next, of which about one will be reached soon. `time` is the duration of a full stall.
-    pub(crate) fn next_batch(&mut self, now: Instant, time: Duration) -> Vec<u64> {
+    /// The sites to arm next, of which about one will be reached soon.
+    pub(crate) fn next_batch(&mut self, now: Instant) -> Vec<u64> {
         if !self.cycles[1 - self.turn].is_empty() {
             self.turn = 1 - self.turn;
         }
-        self.cycles[self.turn].next_batch(now, time)
+        self.cycles[self.turn].next_batch(now)
     }
 
     /// How long a site has been armed; `None` if this rotation has not armed it, or another thread has reached it first.
@@ -92,7 +92,7 @@ mod tests {
             let now = start + Duration::from_millis(ms);
             pace.expire(now);
             if pace.is_open(now) {
-                rotation.next_batch(now, TIME);
+                rotation.next_batch(now);
             }
             if task.is_empty() && ms % period_ms == 0 {
                 task = 20..60;
@@ -125,15 +125,22 @@ mod tests {
     }
 
     #[test]
-    fn each_site_of_a_periodic_task_is_stalled_beside_hot_code() {
+    fn a_periodic_site_is_stalled_about_as_often_as_a_hot_one_or_as_it_runs() {
         for period_ms in [70, 300, 1_000, 3_000] {
             let stalls = stalls(0, 0, period_ms);
             let (hot, periodic) = stalls.split_at(20);
+            let possible = (120_000 / period_ms as u32).min(*hot.iter().max().unwrap());
             assert!(
-                hot.iter().all(|it| *it > 50) && periodic.iter().all(|it| *it >= 3),
+                hot.iter().all(|it| *it > 100) && periodic.iter().all(|it| *it * 3 >= possible),
                 "{period_ms}: {stalls:?}"
             );
         }
+    }
+
+    #[test]
+    fn the_last_sites_of_a_task_are_stalled_if_one_execution_has_no_room_for_all() {
+        let stalls = stalls(0, 0, 10_000);
+        assert!(stalls.iter().all(|it| *it >= 2), "{stalls:?}");
     }
 
     #[test]

@@ -33,7 +33,7 @@ impl Tree {
         match self.programs.get(&process.layout)? {
             Program::Native { code: Some(code), .. } => {
                 lock(&self.node.rotations).renew(&mut process.rotation, code, &order, mix((order.seed, *id)));
-                for key in process.rotation.next_batch(now, order.time) {
+                for key in process.rotation.next_batch(now) {
                     let (mapped, site) = code.resolve(key);
                     process.memory.arm(mapped, site);
                 }
