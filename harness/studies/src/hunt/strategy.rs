@@ -112,13 +112,13 @@ impl Strategy {
             Method::Bursts if !field.untested.gaps().is_empty() => LARGE_SHARE,
             // Without episodes, only bursts inject most faults, and the other bugs are races between clients.
             Method::Bursts | Method::Contention if !times.has_episodes(field, field.sizes[0]) => LARGE_SHARE,
-            // The failovers of a system with a leader are at least as likely to have bugs.
+            // The failovers of a system with a leader are more likely to have bugs.
             Method::Stalls { .. }
                 if field.may_have_races
                     && field.system.properties().has_leader
                     && times.has_episodes(field, field.sizes[0]) =>
             {
-                RACES_SHARE / 3
+                RACES_SHARE / 6
             }
             Method::Stalls { .. } if field.may_have_races => RACES_SHARE,
             _ => self.share,
