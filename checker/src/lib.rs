@@ -39,7 +39,6 @@
 //! time limits.
 
 pub mod atomicity;
-mod budget;
 pub mod call;
 pub mod certificate;
 pub mod codec;
@@ -57,7 +56,6 @@ pub mod ongoing;
 pub mod orders;
 mod recent;
 mod restored;
-pub mod sort;
 pub mod staleness;
 pub mod stats;
 #[cfg(test)]
@@ -69,4 +67,6 @@ mod wing_gong;
 mod write_index;
 mod zones;
 
+use splitbrain_search::budget;
+pub use splitbrain_search::sort;
 pub use verdict::{ClaimVerdict, Verdict};

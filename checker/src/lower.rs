@@ -10,8 +10,7 @@ use crate::sort::SortByInts;
 
 /// The id of nil, the initial value.
 pub(crate) const NIL: u32 = 0;
-/// The end of an op of unknown outcome.
-pub(crate) const NEVER: u64 = u64::MAX;
+pub(crate) use splitbrain_search::time::NEVER;
 /// "Precondition failed", the error code of a failed compare.
 pub(crate) const PRECONDITION_FAILED: u16 = 22;
 /// The maximum initial capacity of the first key's list.

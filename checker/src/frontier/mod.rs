@@ -1,49 +1,98 @@
-//! The frontier search, which decides linearizability for any model with small states.
-//!
-//! It processes the events in time order, and keeps the set of all possible configurations of the object. This is
-//! Lowe's just-in-time linearization ("Testing for linearizability", 2017, section 4), which linearizes an operation
-//! only when a completion requires that. Eight rules keep the set small:
-//!
-//! 1. Mask slots are reused on completion, so masks are as wide as the concurrency, not the history.
-//! 2. A pure operation (a read, a failed compare) that fits the state is linearized immediately, which excludes no
-//!    later choice.
-//! 3. When an operation completes, only the configurations that lack it are expanded, and only until they have it.
-//! 4. A configuration dominates an otherwise equal one if it used fewer indeterminate operations, and has no more left
-//!    to linearize.
-//! 5. Identical indeterminate operations are interchangeable, so only their number counts.
-//! 6. Of identical operations in flight, the first to complete goes first, and indeterminate ones last. Any other
-//!    linearization can swap them.
-//! 7. If some operation *overwrites* (a write or put, which fits every state and ignores the previous one), operations
-//!    that fit every state are *lazy*. Every lazy operation in flight may have taken effect unobserved, right before an
-//!    overwrite. It then need not be linearized, and its completion costs nothing, but it can still be taken if a later
-//!    read needs its value. A configuration therefore records only those that were taken because they were observed.
-//!    Being hidden is never worse than being taken or pending, so dominance extends to it. Of two consecutive
-//!    overwrites, the first is thus never taken unless it was observed. A *sink* is a state that only an overwrite
-//!    changes, and all lazy operations can be hidden there too.
-//! 8. If all mutators commute and fit every state, like additions to a counter, one is taken before its completion only
-//!    on the way to a state that a pending pure operation fits. Otherwise it can be taken later.
-//!
-//! Rule 7 loses no linearization, provided that the completion of a hidden operation branches both ways: it stays
-//! hidden, or it is taken. In any linearization, call a lazy operation hidden if only lazy ones separate it from a
-//! later overwrite. Following that linearization, each completion finds its operation linearized, pending, or hidden by
-//! one that was applied since its invocation. That one comes later in the linearization, so it was not applied for an
-//! operation that completed before the invocation. A lazy operation is applied only if a pending one observes it
-//! immediately, another builds on it, or it completes. If it is observed later, it can be taken then, and what it would
-//! have hidden is taken instead.
+//! The frontier search of [`splitbrain_search::frontier`], and registers as its model.
 
-mod best_first;
-mod dive;
-mod live;
-mod model;
-mod paths;
-mod search;
-mod table;
 #[cfg(test)]
 mod tests;
-mod widening;
 
-pub(crate) use best_first::best_first;
-pub(crate) use dive::dive;
-pub(crate) use model::{Model, Register, TimedOp, register_ops};
-pub(crate) use search::SearchResult;
-pub(crate) use widening::search;
+pub(crate) use splitbrain_search::frontier::{Model, SearchResult, TimedOp, dive, search};
+
+use crate::lower::{Effect, KeyOps, NIL};
+
+/// A register with read, write and compare-and-set. The state is the id of its value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Register;
+
+impl Model for Register {
+    type Op = Effect;
+
+    fn initial(&self) -> u32 {
+        NIL
+    }
+
+    fn each_step(&self, state: u32, op: Effect, mut each: impl FnMut(u32)) {
+        let after = match op {
+            Effect::Read(value) => (state == value).then_some(state),
+            Effect::Write(value) => Some(value),
+            Effect::Cas { from, to } => (state == from).then_some(to),
+            Effect::NotHeld(value) => (state != value).then_some(state),
+            Effect::Never => None,
+        };
+        if let Some(after) = after {
+            each(after);
+        }
+    }
+
+    fn is_pure(&self, op: Effect) -> bool {
+        op.is_pure()
+    }
+
+    fn is_blind(&self, op: Effect) -> bool {
+        matches!(op, Effect::Write(_))
+    }
+
+    fn overwrites(&self, op: Effect) -> bool {
+        matches!(op, Effect::Write(_))
+    }
+
+    fn fits(&self, state: u32, op: Effect) -> bool {
+        match op {
+            Effect::Read(value) => state == value,
+            Effect::NotHeld(value) => state != value,
+            Effect::Never => false,
+            Effect::Write(_) => true,
+            Effect::Cas { from, .. } => state == from,
+        }
+    }
+}
+
+/// The operations of a key for [`Register`], tagged by position. All values that are never observed or expected
+/// are merged, and indeterminate operations that could only write such a value are dropped.
+///
+/// Both preserve the verdict. No operation distinguishes two such values. Unless a failed compare reports what the
+/// register did *not* hold, only a write can follow such a value, so the operation might as well not have
+/// happened.
+pub(crate) fn register_ops(key: &KeyOps) -> Vec<TimedOp<Effect>> {
+    let mut is_observed = vec![false; key.values as usize];
+    let mut any_not_held = false;
+    for op in &key.ops {
+        if let Effect::NotHeld(value) = op.effect {
+            any_not_held = true;
+            is_observed[value as usize] = true;
+        }
+        if let Some(value) = op.effect.observes() {
+            is_observed[value as usize] = true;
+        }
+    }
+    let other = key.values;
+    let mut ops = Vec::with_capacity(key.ops.len());
+    for (tag, op) in (0..).zip(&key.ops) {
+        let unobserved = op
+            .effect
+            .writes()
+            .is_some_and(|value| !is_observed[value as usize]);
+        if unobserved && op.is_optional() && !any_not_held {
+            continue;
+        }
+        let effect = match op.effect {
+            Effect::Write(_) if unobserved => Effect::Write(other),
+            Effect::Cas { from, .. } if unobserved => Effect::Cas { from, to: other },
+            effect => effect,
+        };
+        ops.push(TimedOp {
+            op: effect,
+            start: op.start,
+            end: op.end,
+            tag,
+        });
+    }
+    ops
+}

@@ -1,7 +1,7 @@
 //! The beam and the relaxation bound brute force from both sides, and together decide what the exact walk cannot.
 
-use super::search::walk;
-use super::table::Precision;
+use splitbrain_search::frontier::{Precision, best_first, walk};
+
 use super::{Register, SearchResult, dive, register_ops, search};
 use crate::budget::Budget;
 use crate::certificate::{certify, verify_registers};
@@ -89,7 +89,7 @@ fn the_best_first_search_finds_valid_orders_despite_timeouts() {
     for seed in 0..cases(50) {
         let mut ops = register_ops(&split(&history(seed, 1000, 5, 5, 0))[0]);
         (0..).zip(&mut ops).for_each(|(tag, op)| op.tag = tag);
-        let order = super::best_first(&Register, &ops, 50_000, &Budget::new(None, 1 << 30)).unwrap();
+        let order = best_first(&Register, &ops, 50_000, &Budget::new(None, 1 << 30)).unwrap();
         let timed = ops.iter().map(|op| TimedOp {
             op: op.op,
             start_ns: op.start,

@@ -110,15 +110,7 @@ pub struct History {
     pub is_untimed: bool,
 }
 
-/// The latest time that the algorithms distinguish. Later times are clamped to it.
-const TIME_MAX_NS: u64 = u64::MAX - 2;
-
-/// Clamps an interval to what algorithms and validators assume: within the time bound, and not ending before it
-/// begins.
-pub(crate) fn sane_interval(start_ns: u64, end_ns: Option<u64>) -> (u64, Option<u64>) {
-    let start_ns = start_ns.min(TIME_MAX_NS);
-    (start_ns, end_ns.map(|end| end.clamp(start_ns, TIME_MAX_NS)))
-}
+pub(crate) use splitbrain_search::time::sane_interval;
 
 impl Op {
     /// The open operation of an invocation event.

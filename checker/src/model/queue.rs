@@ -350,7 +350,7 @@ mod tests {
     use std::marker::PhantomData;
 
     use super::super::check::check_model;
-    use super::super::culprit;
+    use splitbrain_search::model::culprit;
     use super::super::lower::Symbols;
     use super::super::search::{Found, by_search};
     use super::super::subject::Subject;

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::hash::Hash;
+use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
@@ -22,23 +23,19 @@ impl<T: Clone + Eq + Hash> Numbers<T> {
         }
     }
 
-    /// Its number, and whether it was already known.
-    fn number(&mut self, item: &T) -> (u32, bool) {
-        if let Some(number) = self.numbers.get(item) {
-            return (*number, true);
-        }
-        let number = u32::try_from(self.items.len()).expect("the memory budget ends a search long before");
-        self.items.push(item.clone());
-        self.numbers.insert(item.clone(), number);
-        (number, false)
+    fn number(&mut self, item: T) -> u32 {
+        *self.numbers.entry(item).or_insert_with_key(|item| {
+            self.items.push(item.clone());
+            u32::try_from(self.items.len() - 1).expect("the memory budget ends a search long before")
+        })
     }
 }
 
 /// A model with interned states and operations.
 pub(super) struct Interned<'a, M: Model> {
     model: &'a M,
-    ops: Vec<M::Op>,
-    states: RefCell<Numbers<M::State>>,
+    ops: Vec<&'a M::Op>,
+    states: RefCell<Numbers<Rc<M::State>>>,
     bytes: Cell<usize>,
 }
 
@@ -47,34 +44,33 @@ const ENTRY_BYTES: usize = 48;
 
 impl<'a, M: Model> Interned<'a, M> {
     /// The model, and for each of `ops` its number.
-    pub(super) fn new<'o>(model: &'a M, ops: impl Iterator<Item = &'o M::Op>) -> (Self, Vec<u32>)
-    where
-        M::Op: 'o,
-    {
+    pub(super) fn new(model: &'a M, ops: impl Iterator<Item = &'a M::Op>) -> (Self, Vec<u32>) {
         let mut known = Numbers::new();
-        let numbers = ops.map(|op| known.number(op).0).collect();
+        let numbers = ops.map(|op| known.number(op)).collect();
         let interned = Self {
             model,
             ops: known.items,
             states: RefCell::new(Numbers::new()),
             bytes: Cell::new(0),
         };
-        interned.number(&model.initial());
+        interned.number(model.initial());
         (interned, numbers)
     }
 
-    fn number(&self, state: &M::State) -> u32 {
-        let (number, is_known) = self.states.borrow_mut().number(state);
-        if !is_known {
-            let bytes = 2 * self.model.state_bytes(state) + ENTRY_BYTES;
-            self.bytes.set(self.bytes.get() + bytes);
+    fn number(&self, state: M::State) -> u32 {
+        let states = &mut *self.states.borrow_mut();
+        let count = states.items.len();
+        let number = states.number(Rc::new(state));
+        if let Some(new) = states.items.get(count) {
+            self.bytes
+                .update(|bytes| bytes + self.model.state_bytes(new) + 2 * ENTRY_BYTES);
         }
         number
     }
 
     /// The state of that number.
     pub(super) fn state(&self, number: u32) -> M::State {
-        self.states.borrow().items[number as usize].clone()
+        M::State::clone(&self.states.borrow().items[number as usize])
     }
 
     /// The model as the search sees it.
@@ -86,9 +82,10 @@ impl<'a, M: Model> Interned<'a, M> {
             pure: flags(M::is_pure),
             blind: flags(M::is_blind),
             overwrites: flags(M::overwrites),
-            sink: self.model.sink().map(|sink| self.number(&sink)),
+            sink: self.model.sink().map(|sink| self.number(sink)),
             steps: RefCell::default(),
             successors: RefCell::default(),
+            approached: RefCell::default(),
         }
     }
 }
@@ -98,25 +95,41 @@ trait Source {
     fn successors(&self, state: u32, op: u32) -> Vec<u32>;
     fn may_reach(&self, state: u32, op: u32) -> bool;
     fn may_help(&self, state: u32, op: u32, other: u32) -> bool;
+    fn approaches(&self, state: u32, op: u32) -> bool;
     fn bytes(&self) -> usize;
 }
 
 impl<M: Model> Source for Interned<'_, M> {
     fn successors(&self, state: u32, op: u32) -> Vec<u32> {
-        let after = self.model.step(&self.state(state), &self.ops[op as usize]);
-        after.iter().map(|state| self.number(state)).collect()
+        let before = Rc::clone(&self.states.borrow().items[state as usize]);
+        let number = |after: M::State| {
+            if after == *before {
+                state
+            } else {
+                self.number(after)
+            }
+        };
+        self.model
+            .step(&before, self.ops[op as usize])
+            .into_iter()
+            .map(number)
+            .collect()
     }
 
     fn may_reach(&self, state: u32, op: u32) -> bool {
-        self.model.may_reach(
-            &self.states.borrow().items[state as usize],
-            &self.ops[op as usize],
-        )
+        self.model
+            .may_reach(&self.states.borrow().items[state as usize], self.ops[op as usize])
     }
 
     fn may_help(&self, state: u32, op: u32, other: u32) -> bool {
         let state = &self.states.borrow().items[state as usize];
-        (self.model).may_help(state, &self.ops[op as usize], &self.ops[other as usize])
+        (self.model).may_help(state, self.ops[op as usize], self.ops[other as usize])
+    }
+
+    fn approaches(&self, state: u32, op: u32) -> bool {
+        self.model
+            .approaches(&self.states.borrow().items[state as usize], self.ops[op as usize])
+            == Some(true)
     }
 
     fn bytes(&self) -> usize {
@@ -136,6 +149,7 @@ pub(super) struct Machine<'a> {
     /// Per state and op where its successors begin, and how many they are.
     steps: RefCell<FxHashMap<(u32, u32), (u32, u32)>>,
     successors: RefCell<Vec<u32>>,
+    approached: RefCell<FxHashMap<(u32, u32), bool>>,
 }
 
 impl Machine<'_> {
@@ -195,7 +209,14 @@ impl frontier::Model for Machine<'_> {
         self.source.may_help(state, op, other)
     }
 
+    fn approaches(&self, state: u32, op: u32) -> bool {
+        let mut known = self.approached.borrow_mut();
+        *known
+            .entry((state, op))
+            .or_insert_with(|| self.source.approaches(state, op))
+    }
+
     fn bytes(&self) -> usize {
-        self.source.bytes() + ENTRY_BYTES * self.steps.borrow().len()
+        self.source.bytes() + ENTRY_BYTES * (self.steps.borrow().len() + self.approached.borrow().len())
     }
 }

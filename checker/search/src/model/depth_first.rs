@@ -8,7 +8,7 @@ use super::{Model, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
 
 /// Whether there is a linearization of `ops`.
-pub(super) fn is_linearizable<M: Model>(
+pub fn is_linearizable<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,

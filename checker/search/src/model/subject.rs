@@ -12,7 +12,7 @@ use crate::budget::{Budget, LimitExceeded};
 pub(super) type Return = (u64, u32);
 
 /// Ops, identified by their positions, and the model that they are checked against.
-pub(super) struct Subject<'a, M: Model> {
+pub struct Subject<'a, M: Model> {
     full_model: &'a M,
     /// Replaces `full_model` if ops were erased.
     reduced: Option<M>,
@@ -20,7 +20,8 @@ pub(super) struct Subject<'a, M: Model> {
 }
 
 impl<'a, M: Model> Subject<'a, M> {
-    pub(super) fn new(model: &'a M, ops: &'a [TimedOp<M::Op>]) -> Self {
+    /// The whole history.
+    pub fn new(model: &'a M, ops: &'a [TimedOp<M::Op>]) -> Self {
         Self {
             full_model: model,
             reduced: None,
@@ -58,7 +59,10 @@ impl<'a, M: Model> Subject<'a, M> {
     }
 
     /// `None` if the ops are linearizable. Otherwise the evidence of a [`Shortcut`], which may be empty.
-    pub(super) fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, LimitExceeded> {
+    ///
+    /// # Errors
+    /// If a limit is reached.
+    pub fn refute(&self, budget: &Budget) -> Result<Option<Vec<u32>>, LimitExceeded> {
         match self.model().shortcut(&self.ops, budget)? {
             Some(Shortcut::Linearizable(_)) => Ok(None),
             Some(Shortcut::NotLinearizable(evidence)) => Ok(Some(evidence)),

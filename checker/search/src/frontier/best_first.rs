@@ -54,7 +54,7 @@ struct Search<'a, M: Model> {
 
 /// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It gives up
 /// after `stalled_steps` configurations that explain no further response.
-pub(crate) fn best_first<M: Model>(
+pub fn best_first<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     stalled_steps: usize,

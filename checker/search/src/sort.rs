@@ -2,7 +2,7 @@
 //!
 //! [`SortByInts::sort_by_ints`] packs each key and its position into one integer, sorts those, and permutes the
 //! elements. It reads each key once, and takes linear time if the keys are nearly sorted, as timestamps are. On large
-//! histories it is therefore faster than `sort_by_key`; `cargo bench -p splitbrain-checker --bench sort` compares them.
+//! histories it is therefore faster than `sort_by_key`; `cargo bench -p splitbrain-search --bench sort` compares them.
 
 use std::cmp::Reverse;
 
@@ -134,7 +134,7 @@ fn order(len: usize, bits: u32, key: &dyn Fn(usize) -> u128) -> Vec<u32> {
 }
 
 /// Sorts in linear time if most numbers are near their final position, as the times of a history are.
-pub(crate) fn sort_packed(numbers: &mut [u128]) {
+pub fn sort_packed(numbers: &mut [u128]) {
     const MOVES_PER_NUMBER_MAX: usize = 16;
     let mut moves = 0;
     for next in 1..numbers.len() {

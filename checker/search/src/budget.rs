@@ -4,22 +4,28 @@ use std::cell::Cell;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use thiserror::Error;
-
 /// Why a search ended without a verdict.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitExceeded {
     /// The time limit passed.
-    #[error("the time limit expired")]
     Time,
     /// The memory limit was reached.
-    #[error("the memory limit was reached")]
     Memory,
     /// No limit was reached, but the history has too little information for a verdict.
-    #[error("the history has too little information")]
     Inconclusive,
 }
+
+impl fmt::Display for LimitExceeded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Time => "the time limit expired",
+            Self::Memory => "the memory limit was reached",
+            Self::Inconclusive => "the history has too little information",
+        })
+    }
+}
+
+impl std::error::Error for LimitExceeded {}
 
 /// The progress of a search within one object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +53,7 @@ pub struct Undecided {
 impl Undecided {
     /// Summarizes the undecided objects among `of`, each given by its limit, name and progress. Returns `None` if there
     /// are none.
-    pub(crate) fn new(
-        left: Vec<(LimitExceeded, Option<String>, Option<Reached>)>,
-        of: usize,
-    ) -> Option<Self> {
+    pub fn new(left: Vec<(LimitExceeded, Option<String>, Option<Reached>)>, of: usize) -> Option<Self> {
         let (exceeded, objects) = (left.first()?.0, left.len());
         let reached = left
             .into_iter()
@@ -114,12 +117,12 @@ impl Budget {
     }
 
     /// Records the progress of a search that has reached a limit.
-    pub(crate) fn reach(&self, ops: usize, of: usize) {
+    pub fn reach(&self, ops: usize, of: usize) {
         self.reached.set(Some(Reached { ops, of }));
     }
 
     /// The progress of the last search that reached a limit.
-    pub(crate) fn reached(&self) -> Option<Reached> {
+    pub fn reached(&self) -> Option<Reached> {
         self.reached.get()
     }
 
@@ -127,6 +130,7 @@ impl Budget {
     ///
     /// # Errors
     /// The limit that was reached.
+    #[inline]
     pub fn spend(&self, bytes: usize) -> Result<(), LimitExceeded> {
         self.spend_steps(1, bytes)
     }
@@ -135,6 +139,7 @@ impl Budget {
     ///
     /// # Errors
     /// The limit that was reached.
+    #[inline]
     pub fn spend_steps(&self, steps: usize, bytes: usize) -> Result<(), LimitExceeded> {
         if bytes > self.memory_bytes {
             return Err(LimitExceeded::Memory);
@@ -148,7 +153,7 @@ impl Budget {
     }
 
     /// Reads the clock, and fails if the deadline has passed.
-    pub(crate) fn check_deadline(&self) -> Result<(), LimitExceeded> {
+    pub fn check_deadline(&self) -> Result<(), LimitExceeded> {
         match self.deadline {
             Some(deadline) if Instant::now() >= deadline => Err(LimitExceeded::Time),
             _ => Ok(()),
@@ -156,7 +161,7 @@ impl Budget {
     }
 
     /// A copy whose deadline is at most `time` from now.
-    pub(crate) fn within(&self, time: Duration) -> Self {
+    pub fn within(&self, time: Duration) -> Self {
         let end = Instant::now() + time;
         Self::new(
             Some(self.deadline.map_or(end, |deadline| deadline.min(end))),
@@ -165,12 +170,12 @@ impl Budget {
     }
 
     /// A copy whose memory limit is at most `bytes`.
-    pub(crate) fn of_bytes(self, bytes: usize) -> Self {
+    pub fn of_bytes(self, bytes: usize) -> Self {
         Self::new(self.deadline, self.memory_bytes.min(bytes))
     }
 
     /// A copy with the fraction `parts / of` of the remaining time.
-    pub(crate) fn share(&self, parts: u32, of: u32) -> Self {
+    pub fn share(&self, parts: u32, of: u32) -> Self {
         match self.deadline {
             Some(deadline) => {
                 let left = deadline.saturating_duration_since(Instant::now());

@@ -7,12 +7,12 @@ use super::paths::{OPS_MAX, Paths, START};
 use super::table::{Layout, Precision, Table};
 use super::{Model, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
-use crate::lower::NEVER;
 use crate::sort::SortByInts;
+use crate::time::NEVER;
 
 /// The result of the search. Operations are given by their tags, and orders only if they were requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SearchResult {
+pub enum SearchResult {
     /// There is a linearization: this one.
     Linearizable(Vec<u32>),
     /// There is none.
@@ -21,15 +21,15 @@ pub(crate) enum SearchResult {
 
 /// Why there is no linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stuck {
+pub struct Stuck {
     /// No configuration survives the return of this op.
-    pub(crate) culprit: u32,
+    pub culprit: u32,
     /// A few of the last configurations, each as its state and its order. It is empty if an earlier operation may also
     /// be a culprit.
-    pub(crate) dead: Vec<(u32, Vec<u32>)>,
+    pub dead: Vec<(u32, Vec<u32>)>,
     /// The longest orders that contain everything that completed before the culprit, one for each open operation that
     /// could precede it. Each has its resulting state.
-    pub(crate) longest: Vec<(u32, Vec<u32>)>,
+    pub longest: Vec<(u32, Vec<u32>)>,
 }
 
 /// The maximum number of dead configurations that are reported.
@@ -42,12 +42,13 @@ const LONGEST_MAX: usize = 16;
 const INSPECTED_OPS_MAX: usize = 4_000_000;
 
 /// One walk through a history.
-pub(super) struct Walk {
-    pub(super) result: SearchResult,
+pub struct Walk {
+    /// Where it ended.
+    pub result: SearchResult,
     /// Whether a configuration was dropped that might have succeeded.
-    pub(super) is_lossy: bool,
+    pub is_lossy: bool,
     /// How many configurations were expanded.
-    pub(super) steps: usize,
+    pub steps: usize,
 }
 
 /// A beam drops configurations that cost this much more than the cheapest one, for each unit of its width.
@@ -62,7 +63,7 @@ const ECONOMICAL_WIDTH_MAX: u8 = 10;
 ///
 /// # Errors
 /// The limit that was reached, or [`LimitExceeded::Inconclusive`] after `steps_max` steps.
-pub(super) fn walk<M: Model>(
+pub fn walk<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,

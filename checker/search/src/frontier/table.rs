@@ -28,7 +28,7 @@ pub(super) struct Field {
 
 /// What a table does with rows that differ only in the optional ops that they used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Precision {
+pub enum Precision {
     /// Keeps all that are not dominated.
     Exact,
     /// Keeps this many of the cheapest. Any linearization that is found is valid, but some may be missed.

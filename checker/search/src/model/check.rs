@@ -9,9 +9,9 @@ use super::shrink::shrink;
 use super::subject::Subject;
 use super::validate::OrderError;
 use super::{Model, TimedOp, validate};
+use crate::Options;
 use crate::budget::{Budget, LimitExceeded, Reached};
-use crate::history::sane_interval;
-use crate::linearizable::Options;
+use crate::time::sane_interval;
 
 /// The verdict for a history of a model. Operations are given by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,17 +82,20 @@ pub fn check_model<M: Model>(model: &M, ops: &[TimedOp<M::Op>], options: &Option
 }
 
 /// A verdict without an explanation.
-pub(super) enum Decided<S> {
+pub enum Decided<S> {
+    /// This order is a linearization.
     Linearizable(Vec<u32>),
+    /// There is none.
     Refuted(Refuted<S>),
     /// A limit was reached, with the search's progress if it is known.
     Unknown(LimitExceeded, Option<Reached>),
+    /// The order that was found is not valid.
     Disagreement,
 }
 
 impl<S> Decided<S> {
     /// The same, with each state of a search that got stuck converted, given the order that led to it.
-    pub(super) fn map<T>(self, convert: impl Fn(&S, &[u32]) -> T) -> Decided<T> {
+    pub fn map<T>(self, convert: impl Fn(&S, &[u32]) -> T) -> Decided<T> {
         match self {
             Self::Linearizable(order) => Decided::Linearizable(order),
             Self::Refuted(Refuted::BySearch { culprit, dead }) => {
@@ -110,15 +113,20 @@ impl<S> Decided<S> {
 }
 
 /// The evidence that a history has no linearization.
-pub(super) enum Refuted<S> {
+pub enum Refuted<S> {
     /// A search got stuck.
-    BySearch { culprit: u32, dead: Vec<(S, Vec<u32>)> },
+    BySearch {
+        /// See [`Stuck::culprit`].
+        culprit: u32,
+        /// See [`Stuck::dead`].
+        dead: Vec<(S, Vec<u32>)>,
+    },
     /// A shortcut gave this evidence.
     ByShortcut(Vec<u32>),
 }
 
-/// Decides, and validates any order that is found. The times of `ops` must be [`clamp_times`].
-pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Decided<M::State> {
+/// Decides, and validates any order that is found. The times of `ops` must be [in range](crate::time::sane_interval).
+pub fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budget) -> Decided<M::State> {
     match search(model, ops, budget) {
         Err(exceeded) => Decided::Unknown(exceeded, budget.reached()),
         // A model that breaks its own contract must not make a history pass.
@@ -133,7 +141,7 @@ pub(super) fn decide<M: Model>(model: &M, ops: &[TimedOp<M::Op>], budget: &Budge
 
 /// Explains why `subject` has no linearization, within `budget`. Minimization takes at most `limit`, and is followed by
 /// a verification.
-pub(super) fn explain<M: Model, S>(
+pub fn explain<M: Model, S>(
     subject: &Subject<'_, M>,
     refuted: Refuted<S>,
     budget: &Budget,

@@ -11,20 +11,20 @@ use super::subject::Subject;
 use crate::budget::Budget;
 
 /// The culprit of a violation. Operations are given by their positions.
-pub(super) struct Blame {
+pub struct Blame {
     /// The operation at whose completion no order explains the history any more.
-    pub(super) culprit: u32,
+    pub culprit: u32,
     /// Whether it is the first such operation. Otherwise time ran out.
-    pub(super) is_first: bool,
+    pub is_first: bool,
     /// Operations that show the violation by themselves, if any are known.
-    pub(super) kept: Option<Vec<u32>>,
+    pub kept: Option<Vec<u32>>,
 }
 
 /// The evidence is examined only if it is this many times smaller than the whole.
 const SMALLER: usize = 8;
 
 /// Finds the culprit among `ops`, which `evidence` refutes. If `budget` runs out, it returns the best one so far.
-pub(super) fn find<M: Model>(ops: &Subject<'_, M>, evidence: &[u32], budget: &Budget) -> Blame {
+pub fn find<M: Model>(ops: &Subject<'_, M>, evidence: &[u32], budget: &Budget) -> Blame {
     let mut returns: Vec<(u64, u32)> = (0..ops.count())
         .filter_map(|at| Some((ops.end_ns(at)?, at)))
         .collect();
@@ -35,7 +35,7 @@ pub(super) fn find<M: Model>(ops: &Subject<'_, M>, evidence: &[u32], budget: &Bu
 
 /// The culprit within `part`, which was minimized from `ops` without finding the first culprit. Operations that were
 /// open when the culprit of `blame` completed count as indeterminate.
-pub(super) fn of_part<M: Model>(ops: &Subject<'_, M>, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
+pub fn of_part<M: Model>(ops: &Subject<'_, M>, part: &[u32], blame: &Blame, budget: &Budget) -> u32 {
     let end = ops.end_ns(blame.culprit).unwrap_or(u64::MAX);
     let cut = ops.part(part, (end, blame.culprit));
     part[find(&cut, &[], budget).culprit as usize]

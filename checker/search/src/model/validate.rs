@@ -2,23 +2,20 @@
 //! find linearizations. A valid verdict therefore depends on this module and the model, but not on the search.
 
 use std::collections::HashSet;
+use std::fmt;
 
 use super::{Model, TimedOp};
 
 /// The reason why an order is not a linearization.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OrderError {
     /// The order contains an op that is not in the history.
-    #[error("there is no op {0}")]
     NoSuchOp(u32),
     /// The order contains an op twice.
-    #[error("op {0} appears twice")]
     Twice(u32),
     /// The order omits an op that returned.
-    #[error("op {0} returned, but is omitted")]
     LeftOut(u32),
     /// An op is ordered after one that was invoked after it had returned.
-    #[error("op {op} comes after op {after}, but had returned before that was invoked")]
     AgainstTime {
         /// The op.
         op: u32,
@@ -26,13 +23,31 @@ pub enum OrderError {
         after: u32,
     },
     /// The model would have returned a different response.
-    #[error("the model's response differs from that of op {0}")]
     WrongResult(u32),
     /// The order may be valid, but after this op the object has more possible states than the validator tracks.
     /// This happens with ops whose responses are unknown.
-    #[error("at op {0} the object had too many possible states to track")]
     TooManyStates(u32),
 }
+
+impl fmt::Display for OrderError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoSuchOp(op) => write!(f, "there is no op {op}"),
+            Self::Twice(op) => write!(f, "op {op} appears twice"),
+            Self::LeftOut(op) => write!(f, "op {op} returned, but is omitted"),
+            Self::AgainstTime { op, after } => write!(
+                f,
+                "op {op} comes after op {after}, but had returned before that was invoked"
+            ),
+            Self::WrongResult(op) => write!(f, "the model's response differs from that of op {op}"),
+            Self::TooManyStates(op) => {
+                write!(f, "at op {op} the object had too many possible states to track")
+            }
+        }
+    }
+}
+
+impl std::error::Error for OrderError {}
 
 /// The limits for ops with unknown responses: the number of states tracked, and the number of steps taken while
 /// there are several.
@@ -41,7 +56,7 @@ const STEPS_MAX: usize = 1 << 17;
 
 impl OrderError {
     /// The same flaw with its ops renumbered.
-    pub(crate) fn rename(self, name: impl Fn(u32) -> u32) -> Self {
+    pub fn rename(self, name: impl Fn(u32) -> u32) -> Self {
         match self {
             Self::NoSuchOp(op) => Self::NoSuchOp(op),
             Self::Twice(op) => Self::Twice(name(op)),

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
-use splitbrain_checker::sort::SortByInts;
+use splitbrain_search::sort::SortByInts;
 
 const OPS: u64 = 1_000_000;
 

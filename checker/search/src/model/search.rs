@@ -4,15 +4,20 @@ use super::interned::{Interned, Machine};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
 use crate::frontier;
-use crate::lower::NEVER;
 use crate::sort::SortByInts;
+use crate::time::NEVER;
 
 /// The result of a search. Ops are identified by their positions.
-pub(super) enum Found<S> {
+pub enum Found<S> {
+    /// This order is a linearization.
     Linearizable(Vec<u32>),
+    /// There is none; see [`frontier::Stuck`].
     Stuck {
+        /// The op that no order explains.
         culprit: u32,
+        /// Some orders that it cannot extend, with their states.
         dead: Vec<(S, Vec<u32>)>,
+        /// Some of the longest orders.
         longest: Vec<(S, Vec<u32>)>,
     },
     /// A shortcut found that these ops rule out a linearization.
@@ -20,7 +25,7 @@ pub(super) enum Found<S> {
 }
 
 /// Whether `ops` have a linearization, without the model's shortcut.
-pub(super) fn holds_by_search<M: Model>(
+pub fn holds_by_search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
@@ -31,7 +36,7 @@ pub(super) fn holds_by_search<M: Model>(
 
 /// Finds a linearization of `ops`, or what prevents one. Uses the model's shortcut if it applies, and a
 /// search otherwise.
-pub(super) fn search<M: Model>(
+pub fn search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,
@@ -49,6 +54,9 @@ pub(super) fn search<M: Model>(
 /// The number of depth-first steps to try before exploring all configurations.
 const DIVE_STEPS: usize = 10_000;
 const DIVE_STEPS_PER_OP: usize = 20;
+/// The number of them without progress after which a guided search is tried, and after which that gives up.
+const PLAIN_STALLED_STEPS: usize = 300;
+const GUIDED_STALLED_STEPS: usize = 1_000;
 
 /// The number of configurations without progress after which the best-first search gives up.
 const STALLED_STEPS: usize = 50_000;
@@ -69,6 +77,20 @@ fn by_dive<M: Model>(
         return Ok(Some(order));
     }
     let steps = DIVE_STEPS + DIVE_STEPS_PER_OP * timed.len();
+    let read = ops.iter().find(|op| model.is_pure(&op.op));
+    if read
+        .and_then(|read| model.approaches(&model.initial(), &read.op))
+        .is_some()
+    {
+        // A guided step costs more, so it is only for histories on which the plain search stalls.
+        let found = match frontier::dive(&machine, &timed, steps, PLAIN_STALLED_STEPS, budget)? {
+            None => frontier::guided_dive(&machine, &timed, steps, GUIDED_STALLED_STEPS, budget)?,
+            found => found,
+        };
+        if found.is_some() {
+            return Ok(found);
+        }
+    }
     frontier::dive(&machine, &timed, steps, steps, budget)
 }
 
@@ -96,7 +118,7 @@ fn by_start(machine: &Machine<'_>, mut timed: Vec<frontier::TimedOp<u32>>) -> Ve
 
 /// Searches for a linearization. With `trace`, it also records the orders.
 #[inline(never)]
-pub(super) fn by_search<M: Model>(
+pub fn by_search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,

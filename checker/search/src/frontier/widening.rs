@@ -9,7 +9,7 @@ use super::search::{SearchResult, Stuck, walk};
 use super::table::Precision;
 use super::{Model, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
-use crate::lower::NEVER;
+use crate::time::NEVER;
 
 /// With at most this many ops of unknown outcome, the exact walk is as fast as a beam.
 const EXACT_OPTIONAL_MAX: usize = 6;
@@ -21,7 +21,7 @@ const RELAXED_STEPS_FACTOR: usize = 32;
 const RELAXED_STEPS_MIN: usize = 1 << 16;
 
 /// Searches for a linearization of `ops`, which are in the order of their starts. With `trace` it reports orders.
-pub(crate) fn search<M: Model>(
+pub fn search<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     budget: &Budget,

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::table::{BitPosition, Field, Layout};
 use super::{Model, TimedOp};
-use crate::lower::NEVER;
+use crate::time::NEVER;
 
 /// The static properties of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

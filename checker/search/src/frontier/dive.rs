@@ -5,14 +5,22 @@
 //! linearizability", 2017), and pure operations as soon as they fit. It backtracks like Wing and Gong's algorithm, for
 //! a limited number of steps. It can therefore find a linearization, but only the frontier search can prove that there
 //! is none.
+//!
+//! If reads reveal the order of updates, as in a log, a wrong order is noticed only at the next read. A *guided* search
+//! therefore never leaves a state that [approaches](Model::approaches) the result of an upcoming read for one that does
+//! not. It also treats all states that approach no read as equal. Both may lose linearizations.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;
 
 use super::{Model, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
-use crate::lower::NEVER;
 use crate::sort::SortByInts;
+use crate::time::NEVER;
+
+/// A guided search looks at this many upcoming reads, among this many completions.
+const GUIDING_READS: usize = 32;
+const GUIDING_RETURNS: usize = 256;
 
 /// A successor state, and the operation that leads to it.
 type Choice = (u32, u32);
@@ -22,6 +30,8 @@ pub(super) type Choices = SmallVec<Choice, 2>;
 /// A configuration on the current path, with its untried choices.
 struct Frame {
     state: u32,
+    /// What stands for the state among the dead ends.
+    class: u32,
     /// The number of linearized operations and of settled completions at that point.
     taken: usize,
     settled: usize,
@@ -51,14 +61,34 @@ pub(super) struct Dive<'a, M: Model> {
 
 /// Looks for a linearization of `ops`, which are in the order of their starts, and returns the tags of its ops. It
 /// gives up after `steps` steps, or after `stalled_steps` that explain no further response.
-pub(crate) fn dive<M: Model>(
+pub fn dive<M: Model>(
     model: &M,
     ops: &[TimedOp<M::Op>],
     steps: usize,
     stalled_steps: usize,
     budget: &Budget,
 ) -> Result<Option<Vec<u32>>, LimitExceeded> {
-    let mut dive = Dive::new(model, ops);
+    run(Dive::new(model, ops), false, (steps, stalled_steps), budget)
+}
+
+/// The same, guided by the upcoming reads.
+pub(crate) fn guided_dive<M: Model>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    steps: usize,
+    stalled_steps: usize,
+    budget: &Budget,
+) -> Result<Option<Vec<u32>>, LimitExceeded> {
+    run(Dive::new(model, ops), true, (steps, stalled_steps), budget)
+}
+
+fn run<M: Model>(
+    mut dive: Dive<'_, M>,
+    is_guided: bool,
+    (steps, stalled_steps): (usize, usize),
+    budget: &Budget,
+) -> Result<Option<Vec<u32>>, LimitExceeded> {
+    let (model, ops) = (dive.model, dive.ops);
     // The dead-end configurations.
     let mut dead: FxHashSet<(u64, u32)> = FxHashSet::default();
     let mut way = vec![dive.frame(model.initial(), 0)];
@@ -79,8 +109,19 @@ pub(crate) fn dive<M: Model>(
             Some((after, op)) => {
                 let settled = frame.settled;
                 dive.take(op);
-                let next = dive.frame(after, settled);
-                if !dead.contains(&(dive.taken_hash, after)) {
+                let abandons = |read| model.approaches(frame.state, read) && !model.approaches(after, read);
+                if is_guided && dive.upcoming_reads(settled).any(abandons) {
+                    continue;
+                }
+                let mut next = dive.frame(after, settled);
+                if is_guided
+                    && !dive
+                        .upcoming_reads(next.settled)
+                        .any(|read| model.approaches(after, read))
+                {
+                    next.class = u32::MAX;
+                }
+                if !dead.contains(&(dive.taken_hash, next.class)) {
                     way.push(next);
                 }
             }
@@ -89,7 +130,7 @@ pub(crate) fn dive<M: Model>(
                 frame.choices = dive.others(frame.state, frame.settled);
             }
             None => {
-                dead.insert((dive.taken_hash, frame.state));
+                dead.insert((dive.taken_hash, frame.class));
                 way.pop();
             }
         }
@@ -186,11 +227,20 @@ impl<'a, M: Model> Dive<'a, M> {
         }
         Frame {
             state,
+            class: state,
             taken: self.order.len(),
             settled,
             choices,
             is_wide: false,
         }
+    }
+
+    fn upcoming_reads(&self, settled: usize) -> impl Iterator<Item = M::Op> {
+        let upcoming = self.returns[settled..].iter().take(GUIDING_RETURNS);
+        let ops = upcoming
+            .filter(|at| !self.is_taken[**at as usize])
+            .map(|at| self.ops[*at as usize].op);
+        ops.filter(|op| self.model.is_pure(*op)).take(GUIDING_READS)
     }
 
     fn next_end(&self, settled: usize) -> u64 {

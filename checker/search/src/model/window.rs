@@ -1,0 +1,212 @@
+//! A short counterexample under a model about which nothing is known but its transitions.
+//!
+//! Removing an update from a history can create a violation, so no small part of it need prove the verdict. The
+//! counterexample therefore begins in a state of the longest order that the search found, shortly before the operation that
+//! cannot be explained. Of the operations in between, it keeps those without which that one would have another result.
+
+use rustc_hash::FxHashSet;
+
+use super::{Model, TimedOp};
+
+/// How far back a counterexample may begin: in operations, and in changes of the expected result.
+const WINDOW_MAX: usize = 200;
+const CHANGES_MAX: usize = 6;
+/// How many more operations it shows because they overlap its first.
+const CONCURRENT_MAX: usize = 3;
+/// The limit on the states that a nondeterministic model may be in after one order.
+const STATES_MAX: usize = 1000;
+
+/// A model that can tell the request of an operation from its result.
+pub trait Requests: Model {
+    /// The result of an operation.
+    type Output: PartialEq;
+
+    /// The results that the model allows for the request of `op`.
+    fn expected(&self, state: &Self::State, op: &Self::Op) -> Vec<Self::Output>;
+
+    /// Whether two operations differ at most in their results.
+    fn is_same_request(&self, one: &Self::Op, other: &Self::Op) -> bool;
+}
+
+/// Some operations that lead to a state in which the culprit is impossible.
+#[derive(Clone, Debug)]
+pub struct Window<S> {
+    /// The number of operations before it.
+    pub skipped: usize,
+    /// The state after those.
+    pub first: S,
+    /// The positions of its operations, in the order in which they take effect.
+    pub ops: Vec<u32>,
+    /// The state after them.
+    pub last: S,
+}
+
+impl<S> Window<S> {
+    /// Describes it in sentences, given its states and the possible results of the culprit as text.
+    #[must_use]
+    pub fn describe(&self, [first, last]: [&str; 2], results: Option<&str>, request: &str) -> String {
+        let mut text = match self.skipped {
+            0 => format!("The model's initial state is {first}"),
+            1 => format!("After 1 earlier operation, the model's state can be {first}"),
+            count => format!("After {count} earlier operations, the model's state can be {first}"),
+        };
+        if first != last {
+            text += &format!(". The operations shown lead to {last}");
+        }
+        match results {
+            Some(results) => format!("{text}, in which the result is {results}"),
+            None => format!("{text}, in which `{request}` is impossible"),
+        }
+    }
+}
+
+/// The window at the end of an `order` that leads to the state `last`, and that `culprit` cannot extend. `None` if the
+/// model has too many states along that order.
+pub fn find<M: Requests>(
+    model: &M,
+    ops: &[TimedOp<M::Op>],
+    (last, order): &(M::State, Vec<u32>),
+    culprit: u32,
+) -> Option<Window<M::State>> {
+    let finder = Finder {
+        model,
+        ops,
+        culprit: &ops[culprit as usize],
+    };
+    let offset = order.len().saturating_sub(WINDOW_MAX + CONCURRENT_MAX);
+    let (path, order) = (finder.path(order, offset, last)?, &order[offset..]);
+    let needed = finder.start(order, &path);
+    let start = needed - finder.concurrent_before(order, needed);
+    // These are kept, so that a race between clients does not look like a sequence of one.
+    let fixed = match order.get(needed) {
+        Some(first) if start < needed || finder.is_repeated(*first) => needed - start + 1,
+        _ => 0,
+    };
+    let mut window = Window {
+        skipped: offset + start,
+        first: path[start].clone(),
+        ops: order[start..].to_vec(),
+        last: last.clone(),
+    };
+    finder.minimize(&mut window, fixed);
+    Some(window)
+}
+
+struct Finder<'a, M: Model> {
+    model: &'a M,
+    ops: &'a [TimedOp<M::Op>],
+    culprit: &'a TimedOp<M::Op>,
+}
+
+impl<M: Requests> Finder<'_, M> {
+    fn after(&self, state: &M::State, position: u32) -> Vec<M::State> {
+        self.model.step(state, &self.ops[position as usize].op)
+    }
+
+    fn expected(&self, state: &M::State) -> Vec<M::Output> {
+        self.model.expected(state, &self.culprit.op)
+    }
+
+    /// The state before each operation of an order that ends in `last`, from `offset` on, and then `last`.
+    fn path(&self, order: &[u32], offset: usize, last: &M::State) -> Option<Vec<M::State>> {
+        let mut reachable = vec![vec![self.model.initial()]];
+        for (place, position) in order.iter().enumerate() {
+            let mut states = Vec::from_iter(
+                reachable
+                    .last()?
+                    .iter()
+                    .flat_map(|state| self.after(state, *position)),
+            );
+            if states.len() > 1 {
+                states = FxHashSet::from_iter(states).into_iter().collect();
+            }
+            reachable.pop_if(|_| place < offset);
+            reachable.push(Some(states).filter(|states| states.len() <= STATES_MAX)?);
+        }
+        reachable.pop();
+        let mut path = vec![last.clone()];
+        for (position, states) in order[offset..].iter().zip(reachable).rev() {
+            let next = path.last()?;
+            path.push(
+                states
+                    .into_iter()
+                    .find(|state| self.after(state, *position).contains(next))?,
+            );
+        }
+        path.reverse();
+        Some(path)
+    }
+
+    /// Where in the order the counterexample begins: in the last state that would explain the culprit, or at the last
+    /// identical request that had a correct result before the culprit began.
+    fn start(&self, order: &[u32], path: &[M::State]) -> usize {
+        let earliest = order.len().saturating_sub(WINDOW_MAX);
+        let (mut changes, mut later) = (0, self.expected(&path[order.len()]));
+        for start in (earliest..order.len()).rev() {
+            let expected = self.expected(&path[start]);
+            changes += usize::from(expected != later);
+            later = expected;
+            let is_explained = !self.model.step(&path[start], &self.culprit.op).is_empty();
+            if is_explained || changes == CHANGES_MAX || changes > 0 && self.is_repeated(order[start]) {
+                return start;
+            }
+        }
+        earliest
+    }
+
+    /// How many of the operations just before this place in the order overlap the one there.
+    fn concurrent_before(&self, order: &[u32], place: usize) -> usize {
+        let Some(began_ns) = order.get(place).map(|first| self.ops[*first as usize].start_ns) else {
+            return 0;
+        };
+        let overlaps = |earlier: &&u32| {
+            self.ops[**earlier as usize]
+                .end_ns
+                .is_some_and(|end_ns| end_ns > began_ns)
+        };
+        order[..place]
+            .iter()
+            .rev()
+            .take(CONCURRENT_MAX)
+            .take_while(overlaps)
+            .count()
+    }
+
+    /// Whether the culprit repeats the request of an operation that had completed.
+    fn is_repeated(&self, earlier: u32) -> bool {
+        let earlier = &self.ops[earlier as usize];
+        self.model.is_same_request(&earlier.op, &self.culprit.op)
+            && earlier
+                .end_ns
+                .is_some_and(|end_ns| end_ns < self.culprit.start_ns)
+    }
+
+    /// Removes each operation without which the others are still possible, and the culprit has the same expected result. The
+    /// first `fixed` ones stay.
+    fn minimize(&self, window: &mut Window<M::State>, fixed: usize) {
+        let expected = self.expected(&window.last);
+        let step = |state: &M::State, position: &u32| self.after(state, *position).into_iter().next();
+        let mut ops = window.ops.iter();
+        let before = Vec::from_iter(std::iter::successors(Some(window.first.clone()), |state| {
+            step(state, ops.next()?)
+        }));
+        for (index, before) in before
+            .into_iter()
+            .enumerate()
+            .take(window.ops.len())
+            .skip(fixed)
+            .rev()
+        {
+            let end = window.ops[index + 1..]
+                .iter()
+                .try_fold(before, |state, position| step(&state, position));
+            let is_stuck = |end: &M::State| {
+                self.expected(end) == expected && self.model.step(end, &self.culprit.op).is_empty()
+            };
+            if let Some(end) = end.filter(is_stuck) {
+                window.ops.remove(index);
+                window.last = end;
+            }
+        }
+    }
+}
