@@ -53,28 +53,28 @@ const LAST: u64 = NEVER - 1;
 
 /// An op by its position, with its interval.
 #[derive(Clone, Copy, Debug)]
-struct Span {
-    op: u32,
-    start: u64,
-    end: u64,
+pub(super) struct Span {
+    pub(super) op: u32,
+    pub(super) start: u64,
+    pub(super) end: u64,
 }
 
 /// A value with its insertion and its removal.
 #[derive(Clone, Copy, Debug)]
-struct Lifetime {
-    insert: Span,
+pub(super) struct Lifetime {
+    pub(super) insert: Span,
     /// For a value that is never removed, a span after everything.
-    remove: Span,
+    pub(super) remove: Span,
 }
 
 impl Lifetime {
-    fn is_removed(&self) -> bool {
+    pub(super) fn is_removed(&self) -> bool {
         self.remove.start != NEVER
     }
 }
 
 /// Why there is no order.
-enum Stop {
+pub(super) enum Stop {
     /// These operations, with the others on their values, have no order.
     Refuted(Vec<u32>),
     LimitExceeded(LimitExceeded),
@@ -88,7 +88,7 @@ impl From<LimitExceeded> for Stop {
 
 /// The maximum memory per operation: half of a value's entries in two tables, in the list of values and its copy, in
 /// four time orders, and in the linearization.
-const BYTES_PER_OP: usize = 256;
+pub(super) const BYTES_PER_OP: usize = 256;
 
 /// Decides whether `ops` are linearizable as a queue, or else as a bag. `None` if a value may be inserted twice, or if
 /// unknown removals may explain an "empty" response in a way that this algorithm does not try.
@@ -119,20 +119,20 @@ pub(super) fn decide(
 }
 
 /// The calls, grouped by type.
-struct Calls {
+pub(super) struct Calls {
     inserts: FxHashMap<u32, Span>,
     /// The first removal of each value that took effect, and the first that may have.
     removes: FxHashMap<u32, Span>,
-    may_remove: FxHashMap<u32, Span>,
+    pub(super) may_remove: FxHashMap<u32, Span>,
     /// Removals of unknown values.
-    unknown: Vec<Span>,
-    empties: Vec<Span>,
+    pub(super) unknown: Vec<Span>,
+    pub(super) empties: Vec<Span>,
     /// A removal of a value that was removed before.
     torn: Option<u32>,
 }
 
 impl Calls {
-    fn new(ops: &[Timed], budget: &Budget) -> Result<Option<Self>, LimitExceeded> {
+    pub(super) fn new(ops: &[Timed], budget: &Budget) -> Result<Option<Self>, LimitExceeded> {
         let mut calls = Self {
             inserts: FxHashMap::default(),
             removes: FxHashMap::default(),
@@ -199,8 +199,8 @@ impl Calls {
         Ok(linearization(&lifetimes, &times, stage, is_queue))
     }
 
-    /// Every inserted value, with its removal if that is required, or possible and harmless.
-    fn lifetimes(&self, is_queue: bool, budget: &Budget) -> Result<Vec<Lifetime>, Stop> {
+    /// Every value that was certainly inserted, with its removal if that is certain too.
+    pub(super) fn certain_lifetimes(&self, budget: &Budget) -> Result<(Vec<u32>, Vec<Lifetime>), Stop> {
         let mut unwritten = (self.removes.iter())
             .filter(|(value, _)| !self.inserts.contains_key(*value))
             .map(|(_, span)| span.op);
@@ -227,7 +227,12 @@ impl Calls {
         }
         // Sort them, so that the result does not depend on hash order.
         lifetimes.sort_by_ints(|(_, lifetime)| lifetime.insert.op);
-        let (values, mut lifetimes): (Vec<u32>, Vec<Lifetime>) = lifetimes.into_iter().unzip();
+        Ok(lifetimes.into_iter().unzip())
+    }
+
+    /// Every inserted value, with its removal if that is required, or possible and harmless.
+    fn lifetimes(&self, is_queue: bool, budget: &Budget) -> Result<Vec<Lifetime>, Stop> {
+        let (values, mut lifetimes) = self.certain_lifetimes(budget)?;
         let own = |at: usize| self.may_remove.get(&values[at]).copied();
         if is_queue && self.empties.is_empty() {
             remove_in_time(&mut lifetimes, own, &self.unknown, budget)?;
@@ -329,7 +334,11 @@ fn remove_in_order(lifetimes: &mut [Lifetime], unknown: &[Span]) {
 }
 
 /// The earliest possible time of each "empty" response, sorted. The history is refuted if one has none.
-fn empty_times(lifetimes: &[Lifetime], empties: &[Span], budget: &Budget) -> Result<Vec<(u64, u32)>, Stop> {
+pub(super) fn empty_times(
+    lifetimes: &[Lifetime],
+    empties: &[Span],
+    budget: &Budget,
+) -> Result<Vec<(u64, u32)>, Stop> {
     // The open intervals in which some value is certainly present.
     let mut within: Vec<(u64, u64)> = (lifetimes.iter())
         .map(|lifetime| (lifetime.insert.end, lifetime.remove.start))

@@ -74,6 +74,7 @@ mod report;
 mod rules;
 mod sequence;
 mod set;
+mod stack;
 pub mod stream;
 mod suggest;
 mod tied;

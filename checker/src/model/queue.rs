@@ -9,7 +9,7 @@ use super::lower::{
 };
 use super::occupancy::impossible_empty;
 use super::why::{Case, Change, Question, describe_call, value};
-use super::{Model, Shortcut, TimedOp};
+use super::{Model, Shortcut, TimedOp, stack};
 use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
 use crate::lower::NEVER;
@@ -31,7 +31,7 @@ pub(super) trait Discipline: Send + Sync {
     fn next(len: usize) -> std::ops::Range<usize>;
     /// Whether the order of elements matters.
     const IS_ORDERED: bool;
-    /// `Some` if unique elements can be checked without a search. The flag is whether their order is FIFO.
+    /// `None` for a stack, and otherwise whether the order is FIFO.
     const AS_QUEUE: Option<bool>;
 }
 
@@ -135,10 +135,12 @@ impl<D: Discipline> Model for Queue<D> {
             end: op.end_ns.unwrap_or(NEVER),
         });
         let timed: Vec<collection::Timed> = timed.collect();
-        if let Some(is_queue) = D::AS_QUEUE
-            && let Some(decided) = collection::decide(&timed, is_queue, budget)?
-        {
-            return Ok(Some(decided));
+        let decided = match D::AS_QUEUE {
+            Some(is_queue) => collection::decide(&timed, is_queue, budget)?,
+            None => stack::decide(&timed, budget)?,
+        };
+        if decided.is_some() {
+            return Ok(decided);
         }
         Ok(impossible_empty(&timed, budget)?.map(|empty| Shortcut::NotLinearizable(vec![empty])))
     }
@@ -350,16 +352,16 @@ mod tests {
     use std::marker::PhantomData;
 
     use super::super::check::check_model;
-    use splitbrain_search::model::culprit;
     use super::super::lower::Symbols;
     use super::super::search::{Found, by_search};
     use super::super::subject::Subject;
     use super::super::{Model, Shortcut, TimedOp, validate};
-    use super::{Any, Discipline, First, Op, Queue};
+    use super::{Any, Discipline, First, Last, Op, Queue};
     use crate::budget::Budget;
     use crate::linearizable::Options;
     use crate::testing::generate::Choices;
     use crate::testing::{cases, coverage};
+    use splitbrain_search::model::culprit;
 
     /// Each op takes effect at some point in its interval. Some intervals are then swapped or truncated.
     fn sample<D: Discipline>(choices: &mut Choices, clients: u64, count: usize) -> Vec<TimedOp<Op>> {
@@ -572,5 +574,29 @@ mod tests {
     #[test]
     fn longer_histories_of_bags_agree_with_the_search() {
         agree::<Any>();
+    }
+
+    #[test]
+    fn longer_histories_of_stacks_agree_with_the_search() {
+        agree::<Last>();
+    }
+
+    #[test]
+    fn a_deep_stack_needs_no_search() {
+        let stack: Queue<Last> = Queue {
+            names: Symbols::new().names(),
+            discipline: PhantomData,
+        };
+        let ops = (0..5_000).map(Op::Insert).chain((0..5_000).rev().map(Op::Remove));
+        let ops = Vec::from_iter(ops.zip(0..).map(|(op, time)| TimedOp {
+            op,
+            start_ns: time,
+            end_ns: Some(time + 8),
+        }));
+        let Ok(Some(Shortcut::Linearizable(order))) = stack.shortcut(&ops, &Budget::new(None, 1 << 22))
+        else {
+            panic!("it is linearizable")
+        };
+        assert_eq!(validate(&stack, &ops, &order), Ok(()));
     }
 }
