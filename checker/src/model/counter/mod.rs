@@ -1,6 +1,7 @@
 //! A counter with `add n`, `increment`, `decrement` and `read`. Its initial value is 0, or [`Calls::initial`].
 
 mod beam;
+mod outlook;
 mod relaxed;
 
 use std::collections::BTreeSet;
