@@ -43,7 +43,8 @@ impl<'a> Case<'a> {
                 return None;
             }
             let pair = self
-                .double_cas()
+                .false_mismatch()
+                .or_else(|| self.double_cas())
                 .or_else(|| self.stale())
                 .or_else(|| self.non_monotonic());
             pair.or_else(|| self.conflicting())
@@ -77,7 +78,7 @@ impl<'a> Case<'a> {
                 return None;
             };
             let reason = format!(
-                "process {}'s {} failed, though {why} {from}",
+                "process {}'s {} reported a mismatch, though {why} {from}",
                 op.process, op.action
             );
             Some((AnomalyClass::ImpossibleCasFailure, reason))
@@ -92,6 +93,24 @@ impl<'a> Case<'a> {
             ),
             _ => None,
         }
+    }
+
+    /// A cas that reported a mismatch between two operations that show its expected value, which was written once.
+    fn false_mismatch(&self) -> Option<Finding> {
+        self.ops().find_map(|cas| {
+            let Effect::NotHeld(value) = cas.effect else { return None };
+            let shows = |op: &&KeyOp| self.is_unique(value) && op.effect.writes().or(op.effect.observes()) == Some(value);
+            let before = self.ops().filter(shows).find(|op| op.end < cas.start)?;
+            let after = self.ops().find(|op| op.effect.observes() == Some(value) && op.start > cas.end && !op.is_optional())?;
+            let reason = format!(
+                "{}, though the register held its expected value throughout: {} had returned before it began, and {} began \
+                 after it had returned",
+                self.explainer.sentence(cas.op),
+                self.explainer.noun(before.op),
+                self.explainer.noun(after.op),
+            );
+            Some((AnomalyClass::ImpossibleCasFailure, reason))
+        })
     }
 
     /// Whether an operation of the counterexample must have taken effect: it completed, or nothing else writes its
@@ -345,7 +364,7 @@ impl<'a> Case<'a> {
         let precedes = |a: &KeyOp, b: &KeyOp| a.end < b.start;
         for (a, b) in self
             .pairs()
-            .filter(|(a, b)| precedes(a, b) && block(a) != block(b))
+            .filter(|(a, b)| precedes(a, b) && block(a).zip(block(b)).is_some_and(|(a, b)| a != b))
         {
             let back = self
                 .pairs()

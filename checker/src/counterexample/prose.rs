@@ -30,10 +30,15 @@ impl<'a> Explainer<'a> {
             (Action::Read, _, Some(value)) => format!("process {process} read {}", Shown(value)),
             (Action::Cas { .. }, Outcome::Fail, Some(found)) => {
                 format!(
-                    "process {process}'s {} failed and found {}",
+                    "process {process}'s {} reported a mismatch and found {}",
                     op.action,
                     Shown(found)
                 )
+            }
+            (Action::Cas { .. }, Outcome::Fail, None)
+                if op.error == Some(crate::lower::PRECONDITION_FAILED) =>
+            {
+                format!("process {process}'s {} reported a mismatch", op.action)
             }
             (Action::Cas { .. }, Outcome::Fail, None) => format!("process {process}'s {} failed", op.action),
             (Action::Cas { .. }, Outcome::Ok, _) => format!("process {process}'s {} succeeded", op.action),
