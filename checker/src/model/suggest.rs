@@ -21,6 +21,23 @@ const KNOWN: [(&str, &str); 2] = [
     ),
 ];
 
+/// Whether the argument of an operation has the form that a model expects.
+type Fits = fn(&Datum) -> bool;
+
+/// The operations that identify a model. An argument is checked here if the model would ignore one of another form.
+const BY_NAME: [(&str, BuiltIn, Fits); 5] = [
+    ("transfer", BuiltIn::Bank, |value| {
+        let of_key = value.as_sequence().and_then(<[Datum]>::last);
+        matches!(of_key.unwrap_or(value), Datum::Map(_) | Datum::Nil)
+    }),
+    ("generate", BuiltIn::UniqueIds, |value| {
+        !matches!(value, Datum::Map(_))
+    }),
+    ("broadcast", BuiltIn::Broadcast, |_| true),
+    ("echo", BuiltIn::Echo, |_| true),
+    ("grant", BuiltIn::LeaseExpiry, |_| true),
+];
+
 /// The inferred model, or advice if the calls do not suggest one.
 pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
     let mut functions: Vec<&str> = Vec::new();
@@ -37,16 +54,19 @@ pub(super) fn model(calls: &Calls) -> Result<BuiltIn, String> {
     if let Some((_, what_to_do)) = KNOWN.iter().find(|(f, _)| has(&[f])) {
         return Err((*what_to_do).to_owned());
     }
-    for (f, model) in [
-        ("transfer", BuiltIn::Bank),
-        ("generate", BuiltIn::UniqueIds),
-        ("broadcast", BuiltIn::Broadcast),
-        ("echo", BuiltIn::Echo),
-        ("grant", BuiltIn::LeaseExpiry),
-    ] {
-        if has(&[f]) {
-            return Ok(model);
-        }
+    if let Some((f, model, fits)) = BY_NAME.into_iter().find(|(f, ..)| has(&[f])) {
+        return match calls
+            .calls
+            .iter()
+            .find(|call| &*call.f == f && !fits(&call.argument))
+        {
+            None => Ok(model),
+            Some(call) => Err(format!(
+                "`{f}` suggests the model `{model}`, but its value {} does not have that form; pass --model with that name \
+                 anyway, or with a Python file that defines your own",
+                short(&call.argument.to_string())
+            )),
+        };
     }
     if has(&["watch"]) {
         return Ok(BuiltIn::Watch);
