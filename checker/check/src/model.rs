@@ -161,8 +161,12 @@ impl Model {
     /// Whether a call of a built-in model may store something.
     #[must_use]
     pub fn may_update(self, call: &Call) -> bool {
-        let is_read =
-            |f: &str| ["r", "read", "get", "contains", "poll", "dequeue", "pop", "drain"].contains(&f);
+        let is_read = |f: &str| {
+            [
+                "r", "rp", "read", "get", "contains", "poll", "dequeue", "pop", "drain",
+            ]
+            .contains(&f)
+        };
         let reads = |step: &Datum| {
             step.elements()
                 .and_then(|it| it.first()?.as_name())

@@ -1,170 +1,260 @@
-//! Reads of registers whose value several transactions may have written, as after a delete or a repeated write.
+//! Decides levels although some reads do not identify their versions, as after a delete, a repeated write or a predicate read.
 //!
-//! A level holds if it holds for some assignment of writes to these reads, and is violated if it is violated for every
-//! assignment. The likeliest assignment is tried first, and all others if they are few.
+//! A level holds if it holds for some assignment of versions to these reads, and is violated if it is violated for every
+//! assignment. For the strong levels, [`crate::schedule`] searches for one. For the others, a likely assignment is tried,
+//! and all others if they are few.
 
-use rustc_hash::FxHashMap;
 use splitbrain_checker::ClaimVerdict;
-use splitbrain_checker::call::Datum;
-use splitbrain_checker::history::Outcome;
 
 use crate::anomaly::{Anomaly, AnomalyKind};
-use crate::level::{Isolation, Level};
+use crate::choices::{Choice, Choices};
+use crate::cycles::{forbidden, level_graph};
+use crate::facts::Facts;
+use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
+use crate::naming::minimized;
 use crate::observed::{INITIAL, Observed};
 use crate::report::Report;
+use crate::schedule::{self, Schedule};
 use crate::txns::Txns;
 
-/// All choices are tried if their number times that of the transactions is at most this.
+/// All assignments are tried if their number times that of the transactions is at most this.
 const WORK_MAX: usize = 1 << 16;
 
-/// Decides, where possible, the levels that `report` left undecided. `check` decides levels for one assignment.
+/// Decides levels for facts in which every read has a version.
+type Check<'a> = &'a dyn Fn(&Facts, &[Level]) -> Report;
+
+/// Decides, where possible, the levels that `report` left undecided.
 pub(crate) fn resolve(
     txns: &Txns<'_>,
     observed: &mut Observed,
     report: &mut Report,
     limits: &Limits,
-    check: &dyn Fn(&Observed, &[Level]) -> Report,
+    check: Check<'_>,
 ) {
     let mut open = report.levels_with(ClaimVerdict::Unknown);
     open.retain(|level| level.isolation != Isolation::ReadUncommitted);
-    if !is_plain(txns) || open.is_empty() || observed.ambiguous.is_empty() {
-        return;
-    }
-    let Some((candidates, is_complete)) = candidates(txns, &observed.ambiguous) else {
+    let choices = (!open.is_empty()).then(|| Choices::of(txns, observed)).flatten();
+    let Some(choices) = choices.filter(|it| !it.all.is_empty()) else {
         return;
     };
-    let is_shown = observed.is_shown.clone();
-    let mut choice = vec![0; candidates.len()];
-    // For each level, an anomaly of the likeliest choice, as long as every choice so far violates the level.
-    let mut violated: Vec<(Level, Anomaly)> = Vec::new();
-    let mut is_first = true;
-    loop {
-        observed.is_shown.clone_from(&is_shown);
-        for ((read, writes), chosen) in observed.ambiguous.iter().zip(&candidates).zip(&choice) {
-            observed.seen[*read as usize] = writes[*chosen];
-            if let Some(write) = txns.writes.get(writes[*chosen] as usize) {
-                observed.is_shown[write.txn as usize] = true;
+    let mut resolver = Resolver {
+        txns,
+        observed,
+        report,
+        limits,
+        check,
+        choices: &choices,
+        open,
+        violated: Vec::new(),
+    };
+    // A level that allows phantoms puts no constraint on a row that may not have existed yet.
+    resolver.try_assignment(
+        |level| !level.isolation.forbids_phantoms(),
+        |choice| match choice.is_absent && choice.candidates.has_initial {
+            true => Some(INITIAL),
+            false => choice.likeliest().next(),
+        },
+    );
+    resolver.by_schedules();
+    resolver.try_assignment(
+        |level| level.isolation.forbids_phantoms(),
+        |choice| choice.likeliest().next(),
+    );
+    resolver.try_all_assignments();
+    resolver.finish();
+}
+
+struct Resolver<'r, 'a> {
+    txns: &'r Txns<'a>,
+    observed: &'r mut Observed,
+    report: &'r mut Report,
+    limits: &'r Limits,
+    check: Check<'r>,
+    choices: &'r Choices,
+    /// The undecided levels.
+    open: Vec<Level>,
+    /// The levels that every assignment violates, each with the calls that show it, unless it takes all.
+    violated: Vec<(Level, Option<Vec<u32>>)>,
+}
+
+impl Resolver<'_, '_> {
+    fn decide(&mut self, is_decided: impl Fn(Level) -> bool, verdict: ClaimVerdict) {
+        for level in self.open.extract_if(.., |level| is_decided(*level)) {
+            let known = self.report.levels.iter_mut().filter(|(other, _)| *other == level);
+            known.for_each(|(_, known)| *known = verdict);
+        }
+    }
+
+    fn facts(&mut self, choose: impl Fn(&Choice) -> Option<u32>) -> Facts {
+        self.choices.assign(self.txns, self.observed, choose);
+        Facts::of(self.txns, self.observed)
+    }
+
+    /// The facts without these reads, in which every transaction that one of them may have seen is present.
+    fn open_facts(&mut self) -> Facts {
+        self.choices.assign(self.txns, self.observed, |_| None);
+        self.observed.is_shown.fill(true);
+        Facts::of(self.txns, self.observed)
+    }
+
+    /// Searches for an execution of `facts` that also explains these reads.
+    fn schedule<'c>(
+        &self,
+        facts: &Facts,
+        choices: impl Iterator<Item = &'c Choice>,
+        level: Level,
+    ) -> Option<Schedule> {
+        let graph = level_graph(facts, &[], level);
+        graph.order(forbidden(level))?;
+        let open = Vec::from_iter(choices.map(Choice::open_read));
+        schedule::search(facts, (&graph, forbidden(level)), &open, level, self.limits).ok()
+    }
+
+    fn by_schedules(&mut self) {
+        let facts = self.open_facts();
+        let has_predicates = !self.observed.absent.is_empty();
+        for order in Order::ALL.into_iter().rev() {
+            for isolation in [
+                Isolation::Serializable,
+                Isolation::SnapshotIsolation,
+                Isolation::RepeatableRead,
+            ] {
+                let level = Level { isolation, order };
+                let is_useful = |other: &Level| {
+                    level.implies(*other) && self.report.verdict(level) != Some(ClaimVerdict::Invalid)
+                };
+                let counts = |choice: &&Choice| !choice.is_absent || isolation.forbids_phantoms();
+                let is_same =
+                    isolation == Isolation::RepeatableRead && !has_predicates && !self.open.contains(&level);
+                if is_same || !self.open.iter().any(is_useful) {
+                    continue;
+                }
+                match self.schedule(&facts, self.choices.all.iter().filter(counts), level) {
+                    // The absent rows come last, so the other choices keep their indices without them.
+                    Some(Schedule::Found { seen, .. }) => {
+                        _ = self.try_assignment(
+                            |other| level.implies(other),
+                            |choice| match seen.get(choice.index) {
+                                Some(writer) => Some(choice.write_of(*writer)),
+                                None if choice.candidates.has_initial => Some(INITIAL),
+                                None => choice.likeliest().next(),
+                            },
+                        )
+                    }
+                    Some(Schedule::Refuted(core)) if self.open.contains(&level) => {
+                        self.violated.push((level, Some(facts.around(&core).call)));
+                        self.decide(|other| other.implies(level), ClaimVerdict::Invalid);
+                    }
+                    Some(Schedule::Refuted(_)) | None => {}
+                }
             }
         }
-        let found = check(observed, &open);
-        if std::mem::take(&mut is_first) {
-            let of = |level: &Level| {
-                Some((
-                    *level,
-                    found
-                        .anomalies
-                        .iter()
-                        .find(|anomaly| anomaly.breaks(*level))?
-                        .clone(),
-                ))
-            };
-            violated = open.iter().filter_map(of).collect();
+    }
+
+    /// Records which of the selected open levels hold under an assignment. Returns those that it violates.
+    fn try_assignment(
+        &mut self,
+        is_selected: impl Fn(Level) -> bool,
+        choose: impl Fn(&Choice) -> Option<u32>,
+    ) -> Vec<Level> {
+        let levels = Vec::from_iter(self.open.iter().copied().filter(|level| is_selected(*level)));
+        if levels.is_empty() || self.limits.check(0).is_err() {
+            return Vec::new();
         }
-        violated.retain(|(level, _)| found.verdict(*level) == Some(ClaimVerdict::Invalid));
-        for level in found.levels_with(ClaimVerdict::Valid) {
-            decide(report, level, ClaimVerdict::Valid);
-            open.retain(|other| *other != level);
-        }
-        if open.is_empty() || !is_complete || limits.check(0).is_err() {
+        let found = (self.check)(&self.facts(choose), &levels);
+        self.decide(
+            |level| found.verdict(level) == Some(ClaimVerdict::Valid),
+            ClaimVerdict::Valid,
+        );
+        found.levels_with(ClaimVerdict::Invalid)
+    }
+
+    fn try_all_assignments(&mut self) {
+        let work = |work: usize, choice: &Choice| {
+            Some(work * choice.likeliest().take(WORK_MAX).count()).filter(|it| *it <= WORK_MAX)
+        };
+        if self
+            .choices
+            .all
+            .iter()
+            .try_fold(self.txns.outcomes.len(), work)
+            .is_none()
+        {
             return;
         }
-        let Some(next) = (0..choice.len()).find(|at| choice[*at] + 1 < candidates[*at].len()) else {
-            break;
+        let counts = Vec::from_iter(self.choices.all.iter().map(|it| it.likeliest().count()));
+        let (mut chosen, mut violated) = (vec![0; counts.len()], self.open.clone());
+        while !self.open.is_empty() {
+            let by_this =
+                self.try_assignment(|_| true, |choice| choice.likeliest().nth(chosen[choice.index]));
+            violated.retain(|level| by_this.contains(level));
+            let Some(next) = (0..counts.len()).find(|at| chosen[*at] + 1 < counts[*at]) else {
+                self.decide(|level| violated.contains(&level), ClaimVerdict::Invalid);
+                self.violated
+                    .extend(violated.into_iter().map(|level| (level, None)));
+                return;
+            };
+            chosen[..next].fill(0);
+            chosen[next] += 1;
+        }
+    }
+
+    /// Explains the weakest violated levels.
+    fn finish(mut self) {
+        let violated = std::mem::take(&mut self.violated);
+        let weakest = Level::weakest(&Vec::from_iter(violated.iter().map(|(level, _)| *level)));
+        for (level, core) in violated.into_iter().filter(|(level, _)| weakest.contains(level)) {
+            let anomaly = self.anomaly(level, core);
+            self.report.anomalies.push(anomaly);
+        }
+        self.report.anomalies.sort_by_key(|it| (it.order, it.kind));
+        self.report.anomalies.dedup_by_key(|it| (it.order, it.kind));
+    }
+
+    /// An anomaly whose example is the likeliest assignment.
+    fn anomaly(&mut self, level: Level, core: Option<Vec<u32>>) -> Anomaly {
+        let core = core.map(|calls| self.minimized(&calls, level));
+        let is_in_core = |choice: &Choice| core.as_ref().is_none_or(|calls| choice.is_within(calls));
+        let facts = self.facts(|choice| choice.likeliest().next().filter(|_| is_in_core(choice)));
+        let facts = facts.only(|txn| {
+            core.as_ref()
+                .is_none_or(|calls| calls.binary_search(&facts.call[txn as usize]).is_ok())
+        });
+        let has_predicates = facts.has_predicates();
+        let example = (self.check)(&facts, &[level]).anomalies.into_iter().next();
+        let cause = match self.choices.all.iter().any(|it| it.is_absent && is_in_core(it)) {
+            true => {
+                "some rows that a predicate did not return have several versions, and whichever of those it saw"
+            }
+            false => "some values were written more than once, and whichever of those writes were read",
         };
-        choice[..next].fill(0);
-        choice[next] += 1;
+        let mut sentence = format!("{cause}, {level} is violated");
+        sentence.extend(
+            example
+                .as_ref()
+                .map(|it| format!("; for example, {}", it.steps.join("; "))),
+        );
+        let (kind, calls) = (
+            AnomalyKind::against(level.isolation, has_predicates),
+            example.map(|it| it.calls),
+        );
+        Anomaly::with_explanation(kind, level.order, &calls.unwrap_or_default(), sentence)
+            .including(core.as_deref().unwrap_or_default())
     }
-    let weakest = Level::weakest(&violated.iter().map(|(level, _)| *level).collect::<Vec<_>>());
-    for (level, example) in violated {
-        decide(report, level, ClaimVerdict::Invalid);
-        if weakest.contains(&level) {
-            let steps = example.steps.join("; ");
-            let sentence = format!(
-                "some values were written more than once, and whichever of those writes were read, {level} is violated; for example, {steps}"
-            );
-            let kind = AnomalyKind::against(level.isolation);
-            report.anomalies.push(Anomaly::with_explanation(
-                kind,
-                level.order,
-                &example.calls,
-                sentence,
-            ));
-        }
+
+    /// Fewer calls that have no execution either.
+    fn minimized(&mut self, calls: &[u32], level: Level) -> Vec<u32> {
+        let facts = self.open_facts();
+        let core = facts.only(|txn| calls.binary_search(&facts.call[txn as usize]).is_ok());
+        let counts = |choice: &&Choice| {
+            choice.is_within(calls) && (!choice.is_absent || level.isolation.forbids_phantoms())
+        };
+        let choices = Vec::from_iter(self.choices.all.iter().filter(counts));
+        let is_violated = |part: &Facts| {
+            let choices = choices.iter().copied().filter(|it| it.is_within(&part.call));
+            matches!(self.schedule(part, choices, level), Some(Schedule::Refuted(_)))
+        };
+        minimized(core, self.limits, is_violated).call
     }
-    report
-        .anomalies
-        .sort_by_key(|anomaly| (anomaly.order, anomaly.kind));
-    report
-        .anomalies
-        .dedup_by_key(|anomaly| (anomaly.order, anomaly.kind));
-}
-
-/// Assigns to each of these reads a write instead of the initial value, where it can. `None` if they cannot be assigned.
-pub(crate) fn assume_writes(txns: &Txns<'_>, observed: &mut Observed) -> Option<()> {
-    let (candidates, _) = is_plain(txns).then(|| candidates(txns, &observed.ambiguous))??;
-    for (read, writes) in observed.ambiguous.iter().zip(&candidates) {
-        let chosen = writes.iter().copied().find(|write| *write != INITIAL);
-        observed.seen[*read as usize] = chosen.unwrap_or(INITIAL);
-        if let Some(write) = chosen {
-            observed.is_shown[txns.writes[write as usize].txn as usize] = true;
-        }
-    }
-    Some(())
-}
-
-/// Whether the history has only registers without versions.
-fn is_plain(txns: &Txns<'_>) -> bool {
-    !txns.is_list.contains(&true)
-        && txns.members.is_empty()
-        && txns.versions.of_writes.is_empty()
-        && txns.versions.of_reads.is_empty()
-}
-
-fn decide(report: &mut Report, level: Level, verdict: ClaimVerdict) {
-    report
-        .levels
-        .iter_mut()
-        .filter(|(other, _)| *other == level)
-        .for_each(|(_, known)| *known = verdict);
-}
-
-/// For each read, the writes that it may have seen, likeliest first, and whether the lists are complete. `None` if a
-/// read has none.
-fn candidates(txns: &Txns<'_>, reads: &[u32]) -> Option<(Vec<Vec<u32>>, bool)> {
-    let mut by_value: FxHashMap<(u32, &Datum), Vec<u32>> = FxHashMap::default();
-    for (at, write) in (0..).zip(&txns.writes) {
-        if write.is_last && txns.outcome(write.txn) != Outcome::Fail {
-            by_value.entry((write.key, write.value)).or_default().push(at);
-        }
-    }
-    let of = |read: &u32, most: usize| -> Vec<u32> {
-        let read = &txns.reads[*read as usize];
-        let writes = by_value
-            .get(&(read.key, read.value))
-            .map_or(&[][..], Vec::as_slice);
-        let txn = |write: &u32| txns.writes[*write as usize].txn;
-        let (before, after) = writes.split_at(writes.partition_point(|write| txn(write) < read.txn));
-        let initial = (read.value == txns.calls.initial.as_ref().unwrap_or(&Datum::Nil)).then_some(&INITIAL);
-        let after = after.iter().filter(|write| txn(write) != read.txn);
-        before
-            .iter()
-            .rev()
-            .chain(initial)
-            .chain(after)
-            .copied()
-            .take(most)
-            .collect()
-    };
-    let work = |work: usize, read| {
-        Some(work * of(read, WORK_MAX).len()).filter(|work| (1..=WORK_MAX).contains(work))
-    };
-    let is_complete = reads.iter().try_fold(txns.outcomes.len(), work).is_some();
-    let all: Vec<Vec<u32>> = reads
-        .iter()
-        .map(|read| of(read, if is_complete { WORK_MAX } else { 1 }))
-        .collect();
-    all.iter()
-        .all(|writes| !writes.is_empty())
-        .then_some((all, is_complete))
 }

@@ -30,6 +30,8 @@ pub enum AnomalyKind {
     LostElements,
     /// A read of a value that the same transaction wrote only later.
     FutureRead,
+    /// A predicate read that lacks a row, although every version of that row matches.
+    PredicateReadMiss,
     /// A transaction that does not see its own writes, or reads two versions of a key.
     Internal,
     /// A transaction that read and wrote a key, while another wrote it between that read and its commit.
@@ -46,6 +48,14 @@ pub enum AnomalyKind {
     GNonadjacent,
     /// A cycle with two adjacent anti-dependencies. With two transactions, this is write skew.
     G2Item,
+    /// A [`Self::CausalityViolation`] that may need a predicate anti-dependency: a write that a predicate read missed.
+    CausalityViolationPredicate,
+    /// The same for [`Self::GSingle`]: a phantom.
+    GSinglePredicate,
+    /// The same for [`Self::GNonadjacent`].
+    GNonadjacentPredicate,
+    /// The same for [`Self::G2Item`].
+    G2,
 }
 
 impl AnomalyKind {
@@ -70,12 +80,28 @@ impl AnomalyKind {
             Self::GSingle => "G-single",
             Self::GNonadjacent => "G-nonadjacent",
             Self::G2Item => "G2-item",
+            Self::PredicateReadMiss => "predicate-read-miss",
+            Self::CausalityViolationPredicate => "causality-violation-predicate",
+            Self::GSinglePredicate => "G-single-predicate",
+            Self::GNonadjacentPredicate => "G-nonadjacent-predicate",
+            Self::G2 => "G2",
+        }
+    }
+
+    /// The anomaly of the same shape with predicate anti-dependencies, which repeatable read allows.
+    pub(crate) fn with_predicates(self) -> Self {
+        match self {
+            Self::CausalityViolation => Self::CausalityViolationPredicate,
+            Self::GSingle => Self::GSinglePredicate,
+            Self::GNonadjacent => Self::GNonadjacentPredicate,
+            Self::G2Item => Self::G2,
+            other => other,
         }
     }
 
     /// The anomaly to report if it is known only that `isolation` is violated.
-    pub(crate) fn against(isolation: Isolation) -> Self {
-        match isolation {
+    pub(crate) fn against(isolation: Isolation, has_predicates: bool) -> Self {
+        let kind = match isolation {
             Isolation::ReadUncommitted => Self::G0,
             Isolation::ReadCommitted => Self::G1c,
             Isolation::CursorStability => Self::LostUpdate,
@@ -85,6 +111,10 @@ impl AnomalyKind {
             Isolation::ParallelSnapshotIsolation => Self::GSingle,
             Isolation::SnapshotIsolation => Self::GNonadjacent,
             Isolation::RepeatableRead | Isolation::Serializable => Self::G2Item,
+        };
+        match has_predicates && isolation.forbids_phantoms() {
+            true => kind.with_predicates(),
+            false => kind,
         }
     }
 
@@ -111,7 +141,8 @@ impl AnomalyKind {
             | Self::DirtyUpdate
             | Self::IncompatibleOrder
             | Self::LostElements
-            | Self::FutureRead => &[Isolation::ReadCommitted],
+            | Self::FutureRead
+            | Self::PredicateReadMiss => &[Isolation::ReadCommitted],
             Self::LostUpdate => &[Isolation::CursorStability],
             Self::NonMonotonicRead => &[Isolation::MonotonicAtomicView],
             Self::Internal | Self::FracturedRead => &[Isolation::ReadAtomic],
@@ -119,6 +150,10 @@ impl AnomalyKind {
             Self::GSingle => &[Isolation::ParallelSnapshotIsolation, Isolation::RepeatableRead],
             Self::GNonadjacent => &[Isolation::SnapshotIsolation, Isolation::RepeatableRead],
             Self::G2Item => &[Isolation::RepeatableRead],
+            Self::CausalityViolationPredicate => &[Isolation::Causal],
+            Self::GSinglePredicate => &[Isolation::ParallelSnapshotIsolation],
+            Self::GNonadjacentPredicate => &[Isolation::SnapshotIsolation],
+            Self::G2 => &[Isolation::Serializable],
         }
     }
 }
@@ -155,18 +190,27 @@ impl Anomaly {
         }
     }
 
+    /// The same with these transactions too, which the explanation does not name.
+    pub(crate) fn including(mut self, calls: &[u32]) -> Self {
+        let others = Vec::from_iter(calls.iter().filter(|call| !self.calls.contains(call)).copied());
+        self.calls.extend(others);
+        self
+    }
+
     /// For a cycle, each transaction's name with its dependency to the next, such as `("T1", "rw")`.
     pub fn dependencies(&self) -> impl Iterator<Item = (&str, &str)> {
         let steps = self.cycle.iter().flat_map(|cycle| cycle.split("-> "));
         steps.filter_map(|step| step.split_once(" -"))
     }
 
-    /// The common name of a cycle of this shape: `write skew` or `long fork`.
+    /// The common name of a cycle of this shape, such as `write skew` or `long fork`.
     #[must_use]
     pub fn known_as(&self) -> Option<&'static str> {
         let steps: Vec<&str> = self.dependencies().map(|(_, dependency)| dependency).collect();
         match (self.kind, &steps[..]) {
             (AnomalyKind::G2Item, ["rw", "rw"]) => Some("write skew"),
+            (AnomalyKind::G2, ["rw" | "rwp", "rw" | "rwp"]) => Some("write skew through a predicate"),
+            (AnomalyKind::GSinglePredicate, _) => Some("phantom"),
             (AnomalyKind::GNonadjacent, ["wr", "rw", "wr", "rw"] | ["rw", "wr", "rw", "wr"]) => {
                 Some("long fork")
             }
@@ -208,13 +252,13 @@ impl Anomalies {
             .push(Anomaly::with_explanation(kind, Order::Free, calls, explain()));
     }
 
-    /// Records an instance, and increments the count of its name.
-    pub(crate) fn count(&mut self, anomaly: Anomaly) {
-        let count = self
+    /// Records `count` more instances of an anomaly's name.
+    pub(crate) fn count(&mut self, anomaly: Anomaly, count: usize) {
+        let known = self
             .0
             .iter()
             .find(|found| (found.kind, found.order) == (anomaly.kind, anomaly.order));
-        let count = 1 + count.map_or(0, |found| found.count);
+        let count = count + known.map_or(0, |found| found.count);
         self.merge(vec![Anomaly { count, ..anomaly }]);
     }
 

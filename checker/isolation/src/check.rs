@@ -6,7 +6,8 @@ use splitbrain_checker::model::BadCall;
 use crate::counters;
 use crate::level::Level;
 use crate::limits::{Limits, Options};
-use crate::report::{Report, check_traceable};
+use crate::report::{Report, check_rows, check_traceable};
+use crate::rows::{self, Rows};
 
 /// Checks a history against every isolation level.
 ///
@@ -26,9 +27,10 @@ pub fn check_level(calls: &Calls, level: Level, options: &Options) -> Result<Rep
 
 fn check(calls: &Calls, requested: &[Level], options: &Options) -> Result<Report, BadCall> {
     let limits = Limits::new(options);
-    // Look for counters only if the history is rejected, so that all other histories are read once.
-    check_traceable(calls, requested, &limits).or_else(|bad| match counters::are_in(calls) {
-        true => counters::check(calls, requested, &limits),
-        false => Err(bad),
+    // Look for rows and counters only if the history is rejected, so that all other histories are read once.
+    check_traceable(calls, requested, &limits).or_else(|bad| match () {
+        () if rows::are_in(calls) => check_rows(&Rows::of(calls)?, requested, &limits),
+        () if counters::are_in(calls) => counters::check(calls, requested, &limits),
+        () => Err(bad),
     })
 }

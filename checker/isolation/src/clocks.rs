@@ -51,6 +51,7 @@ impl Inferred {
                 before: before.version,
                 after: seen.version,
                 because: reader,
+                round: 0,
             });
         }
     }
@@ -60,9 +61,19 @@ impl Inferred {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Which {
     All,
+    /// All but the rows that a predicate read did not return.
+    Items,
     /// Reads of keys that their transaction also writes.
     Updates,
 }
+
+/// The memory for a pair, in a growing list and as edges of a graph.
+pub(crate) const BYTES_PER_PAIR: usize = 96;
+/// The number of transactions or versions between two checks of the limits.
+const STEPS_PER_CHECK: u32 = 1 << 8;
+
+/// Checks the limits, given what has been inferred so far.
+type Check<'a> = &'a dyn Fn(&Inferred) -> Result<(), LimitExceeded>;
 
 /// The number of chains per pass.
 const LANES: usize = 32;
@@ -197,14 +208,14 @@ pub(crate) fn infer(
     forward: bool,
     limits: &Limits,
 ) -> Result<Inferred, LimitExceeded> {
-    limits.check(graph.len() * size_of::<Clock>())?;
+    let bytes = facts.graph_bytes() + graph.len() * size_of::<Clock>();
+    limits.check(bytes)?;
     let order = graph.order(kinds).expect("there is no cycle");
     let chains = Chains::cover(facts, graph, kinds, &order);
     let writes = Writes::of(facts, graph, &chains);
     let mut inferred = Inferred::default();
     let mut clocks: Vec<Clock> = vec![[0; LANES]; graph.len()];
     for first in (0..chains.count).step_by(LANES) {
-        limits.check(0)?;
         clocks.fill([0; LANES]);
         inferred.work += graph.len() + graph.edges();
         for node in &order {
@@ -230,9 +241,10 @@ pub(crate) fn infer(
             first,
             clocks: &clocks,
         };
-        part.readers(which, &mut inferred);
+        let check = |inferred: &Inferred| limits.check(bytes + BYTES_PER_PAIR * inferred.pairs.len());
+        part.readers(which, &mut inferred, &check)?;
         if forward {
-            part.overwritten(&mut inferred);
+            part.overwritten(&mut inferred, &check)?;
         }
         if !inferred.missed.is_empty() {
             break;
@@ -257,14 +269,22 @@ struct Part<'a> {
 }
 
 impl Part<'_> {
-    fn readers(&self, which: Which, inferred: &mut Inferred) {
+    fn readers(&self, which: Which, inferred: &mut Inferred, check: Check<'_>) -> Result<(), LimitExceeded> {
         for txn in 0..self.facts.len() as u32 {
+            if txn % STEPS_PER_CHECK == 0 {
+                check(inferred)?;
+            }
             let clock = &self.clocks[self.graph.reads_at(txn) as usize];
             if *clock == [0; LANES] {
                 continue;
             }
-            for Seen { of, updates } in self.facts.seen.of(txn as usize) {
-                if which == Which::Updates && !updates {
+            for Seen {
+                of,
+                updates,
+                is_absent,
+            } in self.facts.seen.of(txn as usize)
+            {
+                if (which == Which::Updates && !updates) || (which == Which::Items && *is_absent) {
                     continue;
                 }
                 // The writer's own predecessors already precede it.
@@ -285,10 +305,12 @@ impl Part<'_> {
                 }
             }
         }
+        Ok(())
     }
 
     /// Finds the versions that follow each version in these chains.
-    fn overwritten(&self, inferred: &mut Inferred) {
+    fn overwritten(&self, inferred: &mut Inferred, check: Check<'_>) -> Result<(), LimitExceeded> {
+        let mut steps = 0;
         for key in 0..self.facts.writers.len() as u32 {
             let (writers, fixed) = (
                 self.facts.writers.of(key as usize),
@@ -299,6 +321,10 @@ impl Part<'_> {
                 let Some(lane) = lane(self.chains.of[node], self.first) else {
                     continue;
                 };
+                steps += 1;
+                if steps % STEPS_PER_CHECK == 0 {
+                    check(inferred)?;
+                }
                 let place = self.chains.place[node];
                 for (_, later) in self.writes.from(key, 0) {
                     let is_before = |write: &Write| {
@@ -312,10 +338,12 @@ impl Part<'_> {
                             before: version,
                             after: next.version,
                             because: NONE,
+                            round: 0,
                         });
                     }
                 }
             }
         }
+        Ok(())
     }
 }

@@ -2,39 +2,25 @@
 //!
 //! A level holds if the versions of each key have an order under which the graph has no cycle that the level forbids.
 //! The part of that order that reads determine comes first: a cycle there violates the level regardless of the rest.
-//! Otherwise the order is completed by a guess. If that has no cycle either, the level holds; if it has one, other
-//! orders are tried.
+//! Otherwise the order is completed by a guess. If that has no cycle either, the level holds. If it has one, the strong
+//! levels are left to [`crate::schedule`]. For the others, and for explanations, orders are inferred and tried in turn.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 
-use splitbrain_checker::sort::SortByInts;
-
-use crate::anomaly::AnomalyKind;
-use crate::clocks::{Missed, Which, infer};
+use crate::clocks::{BYTES_PER_PAIR, Which, infer};
+use crate::cycles::{ALL, Cycle, cycles, forbidden, kinds_of, level_graph, misses};
 use crate::edges::{Pair, Reads, graph};
 use crate::facts::{Facts, Version};
-use crate::graph::{Graph, Kind, Kinds, Paths, Steps};
-use crate::level::{Isolation, Level, Order};
+use crate::graph::{Graph, Kind, Kinds, Steps};
+use crate::level::{Isolation, Level};
 use crate::limits::{LimitExceeded, Limits};
 use crate::numbers::NONE;
-use crate::serial_order;
+use crate::schedule::{self, Schedule};
 use crate::weak::direct;
 
 /// The value of [`Pair::because`] for a pair that was guessed.
 pub(crate) const TRIED: u32 = NONE - 1;
-
-/// A cycle that a level forbids.
-#[derive(Clone, Debug)]
-pub(crate) struct Cycle {
-    pub(crate) kind: AnomalyKind,
-    pub(crate) order: Order,
-    pub(crate) steps: Steps,
-    /// Whether a step depends on a version order that the level implies. Weaker levels may then still hold.
-    pub(crate) is_inferred: bool,
-    /// The inferred version order, if so.
-    pub(crate) pairs: Vec<Pair>,
-}
 
 /// The result for a level.
 #[derive(Clone, Debug)]
@@ -42,41 +28,20 @@ pub(crate) enum Found {
     Held,
     /// With one cycle for each strongly connected component, up to a limit.
     Violated(Vec<Cycle>),
+    /// These transactions violate it, with the writers of what they read. No cycle is known yet.
+    Refuted(Vec<u32>),
     Undecided,
 }
 
-/// The maximum number of cycles for one level.
-const CYCLES_MAX: usize = 64;
-/// The number of edges that the search may examine, and the additional number per transaction.
-const WORK_MAX: usize = 50_000_000;
-const WORK_PER_TXN: usize = 500;
-
-const WRITES: Kinds = Kinds::of(&[Kind::WriteWrite, Kind::Inferred]);
-const FLOW: Kinds = WRITES.and(Kinds::of(&[Kind::WriteRead]));
-const UPDATES: Kinds = FLOW.and(Kinds::of(&[Kind::Update]));
-const ALL: Kinds = UPDATES.and(Kinds::of(&[Kind::ReadWrite]));
-
-fn kinds_of(order: Order) -> Kinds {
-    match order {
-        Order::Free => Kinds::of(&[]),
-        Order::Session => Kinds::of(&[Kind::Session]),
-        Order::RealTime => Kinds::of(&[Kind::Session, Kind::RealTime]),
+impl Found {
+    pub(crate) fn is_violation(&self) -> bool {
+        matches!(self, Self::Violated(_) | Self::Refuted(_))
     }
 }
 
-/// The edge types that must not form a cycle.
-fn forbidden(level: Level) -> Kinds {
-    let kinds = match level.isolation {
-        Isolation::ReadUncommitted => WRITES,
-        Isolation::ReadCommitted
-        | Isolation::MonotonicAtomicView
-        | Isolation::ReadAtomic
-        | Isolation::Causal => FLOW,
-        Isolation::CursorStability | Isolation::ParallelSnapshotIsolation => UPDATES,
-        Isolation::RepeatableRead | Isolation::SnapshotIsolation | Isolation::Serializable => ALL,
-    };
-    kinds.and(kinds_of(level.order))
-}
+/// The number of edges that the search may examine, and the additional number per transaction.
+const WORK_MAX: usize = 50_000_000;
+const WORK_PER_TXN: usize = 500;
 
 /// The checker of levels for one set of facts.
 pub(crate) struct LevelChecker<'f> {
@@ -134,10 +99,40 @@ impl<'f> LevelChecker<'f> {
             Isolation::MonotonicAtomicView | Isolation::ReadAtomic | Isolation::Causal => self.views(level),
             _ => match self.in_history_order(level) {
                 Some(full) => Ok(self.held(&full, &[], level)),
+                None if level.isolation.has_schedule() && !self.facts.is_ordered() => self.by_schedule(level),
                 None => self.search(self.facts, Vec::new(), level),
             },
         };
         found.unwrap_or(Found::Undecided)
+    }
+
+    /// The cycles that show a violation of the level. This can be slow unless the transactions are few.
+    pub(crate) fn cycles(&self, level: Level) -> Vec<Cycle> {
+        let found = match self.decide(level) {
+            Found::Refuted(_) => self.search(self.facts, Vec::new(), level),
+            found => Ok(found),
+        };
+        match found {
+            Ok(Found::Violated(cycles)) => cycles,
+            _ => Vec::new(),
+        }
+    }
+
+    fn by_schedule(&self, level: Level) -> Result<Found, LimitExceeded> {
+        let graph = level_graph(self.facts, &[], level);
+        let known = cycles(self.facts, &graph, level, &[]);
+        if !known.is_empty() {
+            return Ok(Found::Violated(known));
+        }
+        let schedule = schedule::search(self.facts, (&graph, forbidden(level)), &[], level, self.limits)?;
+        drop(graph);
+        match schedule {
+            Schedule::Refuted(txns) => Ok(Found::Refuted(txns)),
+            Schedule::Found { ranks, .. } => match self.satisfying(&ranks, level) {
+                Some(full) => Ok(self.held(&full, &[], level)),
+                None => Err(self.limits.stop(LimitExceeded::Inconclusive)),
+            },
+        }
     }
 
     /// Checks a level that forbids only cycles of known dependencies.
@@ -184,8 +179,14 @@ impl<'f> LevelChecker<'f> {
             return Ok(Found::Violated(known));
         }
         if !inferred.missed.is_empty() {
-            let cycle = |missed: &Missed| miss(self.facts, &seen, sees, *missed, level, &[]);
-            return Ok(Found::Violated(inferred.missed.iter().map(cycle).collect()));
+            return Ok(Found::Violated(misses(
+                self.facts,
+                &seen,
+                sees,
+                &inferred.missed,
+                level,
+                &[],
+            )));
         }
         let mut pairs = Vec::new();
         merge(&mut pairs, inferred.pairs);
@@ -203,26 +204,30 @@ impl<'f> LevelChecker<'f> {
         let kinds = forbidden(level);
         let is_ordered = facts.is_ordered();
         loop {
-            self.limits.check(facts.graph_bytes())?;
-            let graph = of_level(graph(facts, pairs, forbidden(level), Reads::Last), level);
+            self.limits
+                .check(facts.graph_bytes() + BYTES_PER_PAIR * pairs.len())?;
+            let graph = level_graph(facts, pairs, level);
             self.work.set(self.work.get() + graph.len() + graph.edges());
             if self.work.get() > WORK_MAX + WORK_PER_TXN * facts.len() {
                 return Err(self.limits.stop(LimitExceeded::Work));
             }
             let known = cycles(facts, &graph, level, pairs);
             let is_parallel = level.isolation == Isolation::ParallelSnapshotIsolation;
-            if !known.is_empty() || (is_ordered && !is_parallel) {
+            if !known.is_empty() {
+                return Ok(without_last_readers(facts, pairs, level).unwrap_or(known));
+            }
+            if is_ordered && !is_parallel {
                 return Ok(known);
             }
             let which = match level.isolation {
                 Isolation::CursorStability => Which::Updates,
+                Isolation::RepeatableRead => Which::Items,
                 _ => Which::All,
             };
             let found = infer(facts, &graph, kinds, which, !is_ordered, self.limits)?;
             self.work.set(self.work.get() + found.work);
             if !found.missed.is_empty() {
-                let cycle = |missed: &Missed| miss(facts, &graph, kinds, *missed, level, pairs);
-                return Ok(found.missed.iter().map(cycle).collect());
+                return Ok(misses(facts, &graph, kinds, &found.missed, level, pairs));
             }
             if !merge(pairs, found.pairs) {
                 return Ok(Vec::new());
@@ -230,18 +235,20 @@ impl<'f> LevelChecker<'f> {
         }
     }
 
-    /// Orders the remaining versions of each key by invocation, or else by a serial execution, and returns the result if
-    /// it satisfies the level. This needs no inference.
+    /// Orders the remaining versions of each key by invocation, and returns the result if it satisfies the level.
     fn in_history_order(&self, level: Level) -> Option<Facts> {
         if self.facts.is_ordered() || level.isolation == Isolation::ParallelSnapshotIsolation {
             return None;
         }
-        let satisfying = |ranks: Vec<u32>| {
-            let full = self.facts.ranked(&ranks);
-            let graph = of_level(graph(&full, &[], forbidden(level), Reads::Last), level);
-            graph.order(forbidden(level)).map(|_| full)
-        };
-        satisfying(ranks(self.facts, &[], level)?).or_else(|| satisfying(serial_order::ranks(self.facts)?))
+        self.satisfying(&ranks(self.facts, &[], level)?, level)
+    }
+
+    /// The facts with their versions in the order of `ranks`, if that leaves no forbidden cycle.
+    fn satisfying(&self, ranks: &[u32], level: Level) -> Option<Facts> {
+        let full = self.facts.ranked(ranks);
+        level_graph(&full, &[], level)
+            .order(forbidden(level))
+            .map(|_| full)
     }
 
     /// Searches for a version order that includes `pairs` and satisfies the level.
@@ -264,6 +271,9 @@ impl<'f> LevelChecker<'f> {
         let Some(cycle) = against.first() else {
             return Ok(self.held(&full, &[], level));
         };
+        let _held = self
+            .limits
+            .hold(full.graph_bytes() + 2 * size_of::<Pair>() * pairs.len());
         // Any order without this cycle reverses one of its guesses.
         let turn = |guess: &Pair| Pair {
             before: guess.after,
@@ -292,7 +302,7 @@ impl<'f> LevelChecker<'f> {
             merge(&mut other, vec![turn(&guess)]);
             match self.search(facts, other, level) {
                 Ok(Found::Violated(cycles)) => violated = violated.or(Some(cycles)),
-                Ok(Found::Undecided) | Err(_) => is_open = true,
+                Ok(Found::Refuted(_) | Found::Undecided) | Err(_) => is_open = true,
                 Ok(Found::Held) => return Ok(Found::Held),
             }
             merge(&mut pairs, vec![guess]);
@@ -306,7 +316,7 @@ impl<'f> LevelChecker<'f> {
     /// Records the commit order, if requested, for a level that holds with these pairs.
     fn held(&self, facts: &Facts, pairs: &[Pair], level: Level) -> Found {
         if let Some(commits) = &self.commits {
-            let graph = of_level(graph(facts, pairs, forbidden(level), Reads::Last), level);
+            let graph = level_graph(facts, pairs, level);
             let nodes = graph.order_by_number(forbidden(level)).unwrap_or_default();
             let commits_at = |node: u32| graph.txn(node).filter(|txn| graph.writes_at(*txn) == node);
             let txns = nodes.into_iter().filter_map(commits_at);
@@ -327,112 +337,33 @@ fn renamed(found: Found, names: &[u32]) -> Found {
     Found::Violated(cycles)
 }
 
-/// The graph in which the level forbids every cycle.
-fn of_level(graph: Graph, level: Level) -> Graph {
-    match level.isolation {
-        Isolation::SnapshotIsolation => graph.split(),
-        _ => graph,
-    }
+/// The cycles that remain without the pairs that the last round inferred from readers. Such a pair turns a cycle of
+/// anti-dependencies into two contradictory orders of writes, which is harder to follow.
+fn without_last_readers(facts: &Facts, pairs: &[Pair], level: Level) -> Option<Vec<Cycle>> {
+    let last = pairs.iter().map(|pair| pair.round).max()?;
+    let is_kept = |pair: &&Pair| pair.round < last || pair.because >= TRIED;
+    let kept = Vec::from_iter(pairs.iter().filter(is_kept).copied());
+    Some(cycles(facts, &level_graph(facts, &kept, level), level, &kept)).filter(|it| !it.is_empty())
 }
 
-/// Adds `new` to `pairs`, and returns whether any was not there yet.
+/// Adds `new` to `pairs` as another round, and returns whether any was not there yet.
 fn merge(pairs: &mut Vec<Pair>, new: Vec<Pair>) -> bool {
-    let count = pairs.len();
-    pairs.extend(new);
-    pairs.sort_unstable_by_key(|pair| (pair.key, pair.before, pair.after, Reverse(pair.because)));
+    let (count, round) = (
+        pairs.len(),
+        pairs.iter().map(|pair| pair.round + 1).max().unwrap_or(0),
+    );
+    pairs.extend(new.into_iter().map(|pair| Pair { round, ..pair }));
+    pairs.sort_unstable_by_key(|pair| {
+        (
+            pair.key,
+            pair.before,
+            pair.after,
+            pair.round,
+            Reverse(pair.because),
+        )
+    });
     pairs.dedup_by_key(|pair| (pair.key, pair.before, pair.after));
     pairs.len() > count
-}
-
-/// One cycle for each strongly connected component.
-fn cycles(facts: &Facts, graph: &Graph, level: Level, pairs: &[Pair]) -> Vec<Cycle> {
-    let kinds = forbidden(level);
-    let mut sccs = graph.sccs(kinds);
-    if sccs.is_empty() {
-        return Vec::new();
-    }
-    sccs.sort_by_ints(Vec::len);
-    sccs.truncate(CYCLES_MAX);
-    let mut paths = Paths::new(graph, kinds);
-    let cycle = |scc: &Vec<u32>| named(facts, paths.cycle(scc), level, pairs);
-    sccs.iter().map(cycle).collect()
-}
-
-/// The cycle of a transaction that missed the write of one of its predecessors.
-fn miss(facts: &Facts, graph: &Graph, kinds: Kinds, missed: Missed, level: Level, pairs: &[Pair]) -> Cycle {
-    let (from, to) = (graph.writes_at(missed.writer), graph.reads_at(missed.reader));
-    let mut steps = vec![(missed.reader, Kind::ReadWrite)];
-    // A read of a list also sees all earlier appends.
-    let path = Paths::new(graph, kinds).shortest(from, to);
-    steps.extend(path.unwrap_or_else(|| vec![(missed.writer, Kind::WriteRead)]));
-    named(facts, steps, level, pairs)
-}
-
-/// The anomaly that these steps form, and the order that they rely on.
-pub(crate) fn shape(steps: &Steps) -> (AnomalyKind, Order) {
-    let has = |kind: Kind| steps.iter().any(|(_, other)| *other == kind);
-    let is_missed = |at: usize| matches!(steps[at % steps.len()].1, Kind::ReadWrite | Kind::Update);
-    let missed = (0..steps.len()).filter(|at| is_missed(*at)).count();
-    let kind = if missed == 0 {
-        if has(Kind::WriteRead) {
-            AnomalyKind::G1c
-        } else {
-            AnomalyKind::G0
-        }
-    } else if !has(Kind::ReadWrite) {
-        AnomalyKind::LostUpdate
-    } else if missed == 1 {
-        AnomalyKind::GSingle
-    } else if (0..steps.len()).any(|at| is_missed(at) && is_missed(at + 1)) {
-        AnomalyKind::G2Item
-    } else {
-        AnomalyKind::GNonadjacent
-    };
-    let order = if has(Kind::RealTime) {
-        Order::RealTime
-    } else if has(Kind::Session) {
-        Order::Session
-    } else {
-        Order::Free
-    };
-    (kind, order)
-}
-
-/// Names a cycle after its steps if these alone violate the level, and otherwise after the level.
-fn named(facts: &Facts, steps: Steps, level: Level, pairs: &[Pair]) -> Cycle {
-    let has = |kind: Kind| steps.iter().any(|(_, other)| *other == kind);
-    let is_missed = |at: usize| matches!(steps[at].1, Kind::ReadWrite | Kind::Update);
-    let (mut kind, order) = shape(&steps);
-    // An indeterminate transaction may have been rolled back, unless the level forbids reading such writes.
-    if kind == AnomalyKind::G0 && !steps.iter().all(|(txn, _)| facts.is_ok[*txn as usize]) {
-        kind = AnomalyKind::G1c;
-    }
-    // The order of appends alone shows that the reader missed the other's write.
-    let is_plain = |at: usize| {
-        let next = steps[(at + 1) % steps.len()].0;
-        let seen = facts.seen.of(steps[at].0 as usize).iter();
-        let mut left = seen.filter_map(|seen| Some((facts.left(next, seen.of.key)?, seen.of)));
-        !is_missed(at) || left.any(|(left, seen)| facts.is_after(left, seen))
-    };
-    let is_inferred = has(Kind::Inferred) || !(0..steps.len()).all(is_plain);
-    // An inferred step may depend on real time, and only causal visibility is transitive.
-    let is_visible = level.isolation == Isolation::Causal
-        || (level.isolation == Isolation::ReadAtomic && steps.len() == 2);
-    let needed = match is_visible && !is_inferred && order != Order::RealTime {
-        true => level.order.min(Order::Session),
-        false => level.order,
-    };
-    let (kind, order) = match is_inferred || !kind.breaks(order, level) {
-        true => (AnomalyKind::against(level.isolation), needed),
-        false => (kind, order),
-    };
-    Cycle {
-        kind,
-        order,
-        is_inferred,
-        pairs: if is_inferred { pairs.to_vec() } else { Vec::new() },
-        steps,
-    }
 }
 
 /// The rank of each transaction in an order that is consistent with the known dependencies, and acyclic if possible.
@@ -470,8 +401,9 @@ pub(crate) fn guesses(facts: &Facts, full: &Facts, pairs: &[Pair], steps: &Steps
                 let wrote = full.wrote.of(txn).iter().zip(facts.wrote.of(txn));
                 wrote.map(|(in_full, left)| (*in_full, *left)).collect()
             }
-            Kind::ReadWrite | Kind::Update => {
+            Kind::ReadWrite | Kind::Update | Kind::Predicate => {
                 let seen = full.seen.of(txn).iter().zip(facts.seen.of(txn));
+                let seen = seen.filter(|(seen, _)| seen.is_absent == (*kind == Kind::Predicate));
                 seen.map(|(in_full, seen)| (in_full.of, seen.of)).collect()
             }
             _ => continue,
@@ -489,6 +421,7 @@ pub(crate) fn guesses(facts: &Facts, full: &Facts, pairs: &[Pair], steps: &Steps
                 before: before.version,
                 after: after.version,
                 because: TRIED,
+                round: 0,
             });
         }
     }

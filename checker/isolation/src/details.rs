@@ -4,10 +4,13 @@ use std::borrow::Cow;
 
 use splitbrain_checker::call::Datum;
 
+use crate::rows::Selection;
 use crate::txns::Txns;
 
 /// Access to these details, for either representation of a history.
 pub(crate) trait TxnDetails {
+    /// The number of calls.
+    fn len(&self) -> usize;
     /// The process that ran a transaction.
     fn process(&self, call: u32) -> Cow<'_, Datum>;
     /// The name of a key.
@@ -20,6 +23,14 @@ pub(crate) trait TxnDetails {
     fn written(&self, call: u32, key: u32, is_first: bool) -> Option<Cow<'_, Datum>>;
     /// A transaction's read of a key after `earlier` other reads of it.
     fn read(&self, call: u32, key: u32, earlier: usize) -> Option<Cow<'_, Datum>>;
+    /// The version that the system reported for a transaction's last write of a key.
+    fn version(&self, _call: u32, _key: u32) -> Option<i64> {
+        None
+    }
+    /// The predicate of a transaction's read that did not return this key, although a version of it matches.
+    fn omitting_predicate(&self, _call: u32, _key: u32) -> Option<&Datum> {
+        None
+    }
 }
 
 impl TxnDetails for Txns<'_> {
@@ -51,5 +62,31 @@ impl TxnDetails for Txns<'_> {
     fn read(&self, call: u32, key: u32, earlier: usize) -> Option<Cow<'_, Datum>> {
         let mut reads = self.reads_of(call).iter().filter(|read| read.key == key);
         reads.nth(earlier).map(|read| Cow::Borrowed(read.value))
+    }
+
+    fn len(&self) -> usize {
+        self.outcomes.len()
+    }
+
+    fn version(&self, call: u32, key: u32) -> Option<i64> {
+        let first = self.writes.partition_point(|write| write.txn < call);
+        let at = first + self.writes_of(call).iter().rposition(|write| write.key == key)?;
+        self.versions.of_writes.get(&(at as u32)).copied()
+    }
+
+    fn omitting_predicate(&self, call: u32, key: u32) -> Option<&Datum> {
+        let may_match = |it: &&Selection| {
+            let values = self
+                .writes
+                .iter()
+                .filter(|write| write.key == key)
+                .map(|write| write.value);
+            values
+                .chain([self.initial(key)])
+                .any(|value| it.predicate.matches(value))
+        };
+        let of_call = self.selections.iter().filter(|it| it.txn == call);
+        let mut omitting = of_call.filter(|it| !it.rows.contains_key(self.keys[key as usize]));
+        omitting.find(may_match).map(|it| &it.text)
     }
 }

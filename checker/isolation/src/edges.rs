@@ -21,6 +21,8 @@ pub(crate) struct Pair {
     /// The transaction that read the later version and follows the writer of the earlier one. [`NONE`] if the earlier
     /// writer itself precedes the later one.
     pub(crate) because: u32,
+    /// It was inferred from the pairs of earlier rounds only.
+    pub(crate) round: u32,
 }
 
 /// Whether a read of a list depends on its last appender or on all of them.
@@ -129,8 +131,8 @@ fn missed(facts: &Facts, pairs: &[Pair], edges: &mut Edges) {
     let numbers = facts.writers.all().len() + facts.writers.len();
     let mut others: Vec<(u32, (u32, Kind))> = Vec::new();
     for txn in 0..facts.len() as u32 {
-        for Seen { of, updates } in facts.seen.of(txn as usize) {
-            let kind = if *updates { Kind::Update } else { Kind::ReadWrite };
+        for seen in facts.seen.of(txn as usize) {
+            let (of, kind) = (seen.of, seen.anti_dependency());
             let writers = facts.writers.of(of.key as usize);
             if of.version < facts.fixed[of.key as usize] {
                 edges.link(txn, writers[of.version as usize], kind);

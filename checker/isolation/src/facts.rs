@@ -5,6 +5,8 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::sort::SortByInts;
 
 use crate::csr::Lists;
+use crate::graph::Kind;
+use crate::level::Isolation;
 use crate::numbers::{NONE, Numbers};
 use crate::observed::{INITIAL, NOTHING, Observed};
 use crate::steps::{Read, Write};
@@ -24,6 +26,19 @@ pub(crate) struct Seen {
     pub(crate) of: Version,
     /// Whether its transaction also writes the key, and the read includes all of its earlier writes.
     pub(crate) updates: bool,
+    /// Whether it is a row that a predicate read did not return, because this version does not match.
+    pub(crate) is_absent: bool,
+}
+
+impl Seen {
+    /// The dependency of its transaction on the writers of later versions.
+    pub(crate) fn anti_dependency(self) -> Kind {
+        match (self.is_absent, self.updates) {
+            (true, _) => Kind::Predicate,
+            (false, true) => Kind::Update,
+            (false, false) => Kind::ReadWrite,
+        }
+    }
 }
 
 /// The transactions that took effect, in the order of their invocations.
@@ -37,7 +52,7 @@ pub(crate) struct Facts {
     /// Their completion times, which are infinite if unknown.
     pub(crate) end: Vec<u64>,
     pub(crate) session: Vec<u32>,
-    /// Each transaction's external reads, in program order.
+    /// Each transaction's external reads, in program order, and then the rows that its predicates did not return.
     pub(crate) seen: Lists<Seen>,
     /// Each transaction's final writes, sorted by key.
     pub(crate) wrote: Lists<Version>,
@@ -97,6 +112,19 @@ impl Facts {
         facts.seen = Lists::with_capacity(facts.len(), all_reads.len());
         facts.wrote = Lists::with_capacity(facts.len(), all_writes.len());
         let (mut reads, mut writes) = (0, 0);
+        let mut absent = observed
+            .absent
+            .iter()
+            .filter(|row| row.seen != NOTHING)
+            .peekable();
+        let version = |key: u32, seen: u32| Version {
+            key,
+            version: if seen == INITIAL {
+                0
+            } else {
+                versions[seen as usize]
+            },
+        };
         for call in &facts.call {
             while let Some(read) = all_reads.get(reads).filter(|read| read.txn <= *call) {
                 let seen = observed.seen[reads];
@@ -105,19 +133,19 @@ impl Facts {
                     && (!is_list[read.key as usize] || observed.without_own.contains(&(reads as u32)));
                 reads += 1;
                 if read.txn == *call && seen != NOTHING {
-                    let version = if seen == INITIAL {
-                        0
-                    } else {
-                        versions[seen as usize]
-                    };
                     facts.seen.push(Seen {
-                        of: Version {
-                            key: read.key,
-                            version,
-                        },
+                        of: version(read.key, seen),
                         updates: read.last_own != NONE && !lacks_own,
+                        is_absent: false,
                     });
                 }
+            }
+            while let Some(row) = absent.next_if(|row| row.txn <= *call) {
+                facts.seen.push(Seen {
+                    of: version(row.key, row.seen),
+                    updates: false,
+                    is_absent: true,
+                });
             }
             facts.seen.close();
             while let Some(write) = all_writes.get(writes).filter(|write| write.txn <= *call) {
@@ -176,6 +204,33 @@ impl Facts {
         self.call.len()
     }
 
+    /// The number of a call's transaction, if it is one of them.
+    pub(crate) fn txn(&self, call: u32) -> Option<u32> {
+        self.call.binary_search(&call).ok().map(|txn| txn as u32)
+    }
+
+    /// A transaction's reads, except for the rows that its predicates did not return.
+    pub(crate) fn items(&self, txn: u32) -> &[Seen] {
+        let seen = self.seen.of(txn as usize);
+        &seen[..seen.len() - seen.iter().rev().take_while(|seen| seen.is_absent).count()]
+    }
+
+    /// A transaction's reads whose anti-dependencies count under this guarantee.
+    pub(crate) fn seen_at(&self, txn: u32, isolation: Isolation) -> impl Iterator<Item = &Seen> {
+        self.seen
+            .of(txn as usize)
+            .iter()
+            .filter(move |seen| match isolation {
+                Isolation::CursorStability => seen.updates,
+                _ => !seen.is_absent || isolation.forbids_phantoms(),
+            })
+    }
+
+    /// Whether any predicate read depends on a row that it did not return.
+    pub(crate) fn has_predicates(&self) -> bool {
+        self.seen.all().iter().any(|seen| seen.is_absent)
+    }
+
     /// The estimated size of their graph, in bytes.
     pub(crate) fn graph_bytes(&self) -> usize {
         BYTES_PER_EDGE * (6 * self.len() + 2 * self.seen.all().len() + self.writers.all().len())
@@ -214,7 +269,7 @@ impl Facts {
     }
 
     /// For each transaction, whether it is in `txns` or wrote a register that one of them read.
-    pub(crate) fn with_writers(&self, txns: &[u32]) -> Vec<bool> {
+    fn with_writers(&self, txns: &[u32]) -> Vec<bool> {
         let seen = txns.iter().flat_map(|txn| self.seen.of(*txn as usize));
         let of_registers = seen.filter(|seen| !self.is_list[seen.of.key as usize]);
         let mut is_among = vec![false; self.len()];
@@ -225,6 +280,12 @@ impl Facts {
             is_among[txn as usize] = true;
         }
         is_among
+    }
+
+    /// The facts restricted to these transactions and the writers of the registers that they read.
+    pub(crate) fn around(&self, txns: &[u32]) -> Self {
+        let is_kept = self.with_writers(txns);
+        self.only(|txn| is_kept[txn as usize])
     }
 
     /// The facts restricted to the transactions for which `is_kept` holds. A register read is removed with its writer.

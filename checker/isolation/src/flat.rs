@@ -120,6 +120,7 @@ impl<'t> Flat<'t> {
                 order: Lists::with_capacity(self.is_list.len(), writes.len()),
                 anomalies: Anomalies::default(),
                 suspicious: Anomalies::default(),
+                absent: Vec::new(),
                 ambiguous: Vec::new(),
                 unclear: None,
                 unused: None,
@@ -255,6 +256,10 @@ fn writes(op: &MicroOp) -> bool {
 }
 
 impl TxnDetails for Flat<'_> {
+    fn len(&self) -> usize {
+        self.outcomes.len()
+    }
+
     fn process(&self, call: u32) -> Cow<'_, Datum> {
         Cow::Owned(self.txns.call(call).process)
     }
@@ -279,7 +284,11 @@ impl TxnDetails for Flat<'_> {
     }
 
     fn read(&self, call: u32, key: u32, earlier: usize) -> Option<Cow<'_, Datum>> {
-        let ops = self.txns.micro_ops(call).iter();
+        let ops = self
+            .txns
+            .micro_ops(call)
+            .iter()
+            .filter(|_| self.outcomes[call as usize] == Outcome::Ok);
         let mut found = ops.filter(|op| op.key == key && !writes(op));
         found.nth(earlier).map(|op| self.value(op))
     }

@@ -18,6 +18,8 @@ pub(crate) enum Kind {
     ReadWrite,
     /// The same, and it also wrote the key.
     Update,
+    /// Its predicate read did not see what the other wrote.
+    Predicate,
     /// Like [`Kind::WriteWrite`], by an inferred version order.
     Inferred,
     /// Its session ran it before.
@@ -26,8 +28,14 @@ pub(crate) enum Kind {
     RealTime,
     /// The continuation of one of these through an auxiliary node.
     Way,
-    /// The same for a [`Kind::ReadWrite`] or [`Kind::Update`].
+    /// The same for an anti-dependency.
     WayOfRead,
+}
+
+impl Kind {
+    pub(crate) fn is_anti_dependency(self) -> bool {
+        matches!(self, Self::ReadWrite | Self::Update | Self::Predicate)
+    }
 }
 
 /// A set of edge types.
@@ -80,11 +88,12 @@ impl Edge {
     }
 
     pub(crate) fn kind(self) -> Kind {
-        const ALL: [Kind; 9] = [
+        const ALL: [Kind; 10] = [
             Kind::WriteWrite,
             Kind::WriteRead,
             Kind::ReadWrite,
             Kind::Update,
+            Kind::Predicate,
             Kind::Inferred,
             Kind::Session,
             Kind::RealTime,
@@ -191,7 +200,7 @@ impl Graph {
             for edge in self.out(node) {
                 let to = edge.to();
                 let (from, to) = match edge.kind() {
-                    Kind::ReadWrite | Kind::WayOfRead => (2 * node, commit(to)),
+                    Kind::ReadWrite | Kind::Predicate | Kind::WayOfRead => (2 * node, commit(to)),
                     _ => (commit(node), 2 * to),
                 };
                 edges.link(from, to, edge.kind());

@@ -19,14 +19,12 @@ pub enum Isolation {
     MonotonicAtomicView,
     /// A transaction that sees one effect of another sees all of them, regardless of the order of its reads.
     ReadAtomic,
-    /// No cycle of item dependencies: no G2-item (Adya's PL-2.99). It differs from serializable only for predicates,
-    /// which histories do not record.
+    /// No cycle of item dependencies: no G2-item (Adya's PL-2.99). It differs from serializable only for predicates.
     RepeatableRead,
     /// Read atomic, and a transaction that sees another also sees everything that the other saw, including the earlier
     /// transactions of its session (transactional causal consistency).
     Causal,
-    /// Causal, and of two transactions that write the same key, one sees the other: no G-single (Adya's PL-2+, for
-    /// items).
+    /// Causal, and of two transactions that write the same key, one sees the other: no G-single (Adya's PL-2+).
     ParallelSnapshotIsolation,
     /// Each transaction reads from one snapshot, and the first committer wins: every cycle has two adjacent
     /// anti-dependencies (Cerone and Gotsman, "Analysing snapshot isolation", 2016).
@@ -59,9 +57,7 @@ impl Isolation {
                 "once a transaction sees one effect of another, it sees all the others from then on"
             }
             Self::ReadAtomic => "a transaction that sees one effect of another sees all of them",
-            Self::RepeatableRead => {
-                "serializable except for predicates, which histories do not record (no G2-item)"
-            }
+            Self::RepeatableRead => "serializable except for phantoms (no G2-item)",
             Self::Causal => {
                 "seeing a transaction implies seeing everything that it saw, including its own session"
             }
@@ -80,6 +76,16 @@ impl Isolation {
     pub(crate) fn is_quick(self) -> bool {
         self <= Self::ReadCommitted
             || matches!(self, Self::MonotonicAtomicView | Self::ReadAtomic | Self::Causal)
+    }
+
+    /// Whether a predicate read must be as recent for the rows that it did not return as for the others.
+    pub(crate) fn forbids_phantoms(self) -> bool {
+        self.implies(Self::Causal)
+    }
+
+    /// Whether it is defined by an order of all snapshots and commits, which [`crate::schedule`] can search for.
+    pub(crate) fn has_schedule(self) -> bool {
+        !self.is_quick() && self != Self::ParallelSnapshotIsolation
     }
 
     const fn next_weaker(self) -> &'static [Self] {

@@ -25,16 +25,20 @@
 //! ```
 //!
 //! A transaction is a list of micro-ops, regardless of its function name. These read and write registers, lists, sets
-//! and counters, which one history can mix. `docs/reference/isolation.md` describes the levels, the anomalies, and what
+//! and counters, which one history can mix, or select rows by a predicate. `docs/reference/isolation.md` describes the levels, the anomalies, and what
 //! a history cannot reveal.
 
+mod absent;
 mod ambiguous;
 mod anomaly;
 mod check;
+mod choices;
 mod clocks;
 mod counters;
 mod csr;
+mod cycles;
 mod decide;
+mod describe;
 mod details;
 mod edges;
 mod explain;
@@ -50,9 +54,11 @@ mod naming;
 mod numbers;
 mod observe;
 mod observed;
+mod predicate;
 mod quick;
 mod report;
-mod serial_order;
+mod rows;
+mod schedule;
 mod set_members;
 mod sets;
 mod steps;

@@ -33,7 +33,18 @@ pub(crate) enum LimitExceeded {
 pub(crate) struct Limits {
     until: Option<Instant>,
     memory_bytes: usize,
+    /// The memory that the outer levels of a recursive search hold.
+    held_bytes: Cell<usize>,
     reached: Cell<Option<LimitExceeded>>,
+}
+
+/// Memory that counts toward the limit until this is dropped.
+pub(crate) struct Held<'a>(&'a Cell<usize>, usize);
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        self.0.update(|bytes| bytes - self.1);
+    }
 }
 
 impl Limits {
@@ -41,19 +52,25 @@ impl Limits {
         Self {
             until: options.time_limit.map(|limit| Instant::now() + limit),
             memory_bytes: options.memory_limit_bytes.unwrap_or(usize::MAX),
+            held_bytes: Cell::new(0),
             reached: Cell::new(None),
         }
     }
 
     /// Fails if the time limit has expired, or `bytes` exceeds the memory limit.
     pub(crate) fn check(&self, bytes: usize) -> Result<(), LimitExceeded> {
-        if bytes > self.memory_bytes {
+        if bytes + self.held_bytes.get() > self.memory_bytes {
             return Err(self.stop(LimitExceeded::Memory));
         }
         match self.until {
             Some(until) if Instant::now() >= until => Err(self.stop(LimitExceeded::Time)),
             _ => Ok(()),
         }
+    }
+
+    pub(crate) fn hold(&self, bytes: usize) -> Held<'_> {
+        self.held_bytes.update(|held| held + bytes);
+        Held(&self.held_bytes, bytes)
     }
 
     /// The remaining limits, as options for a linearizability search without counterexample minimization.

@@ -50,8 +50,8 @@ pub(crate) fn micro_ops<'a>(
     call: &'a Call,
     mut each: impl FnMut(MicroOp<'a>) -> Result<(), String>,
 ) -> Result<(), String> {
-    const KNOWN: &str =
-        "[:r key value], [:w key value], [:append key element], [:add key element] and [:inc key amount]";
+    const KNOWN: &str = "[:r key value], [:w key value], [:append key element], [:add key element], [:inc key amount], \
+         [:insert key value], [:update key value], [:delete key] and [:rp predicate rows]";
     let result = match call.outcome {
         Outcome::Ok => call.answer.as_ref(),
         Outcome::Fail | Outcome::Info => None,

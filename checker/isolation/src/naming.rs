@@ -5,7 +5,8 @@
 //! anti-dependency. Such a cycle is found in the order that satisfies the strongest level that does hold.
 
 use crate::anomaly::{Anomaly, AnomalyKind};
-use crate::decide::{Cycle, Found, LevelChecker, guesses, shape};
+use crate::cycles::{Cycle, shape};
+use crate::decide::{Found, LevelChecker, guesses};
 use crate::details::TxnDetails;
 use crate::explain::explain;
 use crate::facts::Facts;
@@ -13,12 +14,13 @@ use crate::graph::{Kind, Steps};
 use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
 
-/// Each of these forbids cycles of one more shape than the one before it.
-const CHAIN: [Isolation; 5] = [
+/// The guarantees that are defined by the shapes of cycles. None implies a later one.
+const CHAIN: [Isolation; 6] = [
     Isolation::ReadCommitted,
     Isolation::CursorStability,
     Isolation::ParallelSnapshotIsolation,
     Isolation::SnapshotIsolation,
+    Isolation::RepeatableRead,
     Isolation::Serializable,
 ];
 
@@ -59,6 +61,33 @@ pub(crate) fn anomaly(
     renamed.unwrap_or(Anomaly { cycle: None, ..found })
 }
 
+/// The anomaly of transactions that violate `level`, with the writers of what they read.
+pub(crate) fn refutation(
+    txns: &dyn TxnDetails,
+    facts: &Facts,
+    core: &[u32],
+    level: Level,
+    limits: &Limits,
+) -> Anomaly {
+    let part = minimized(facts.around(core), limits, |part| {
+        is_violated(part, level, limits)
+    });
+    of_part(txns, &part, level, limits).unwrap_or_else(|| {
+        let kind = AnomalyKind::against(level.isolation, part.has_predicates());
+        let sentence = "every order of the writes of these transactions has a forbidden cycle".to_owned();
+        let found = LevelChecker::new(&part, limits)
+            .cycles(level)
+            .first()
+            .map(|cycle| explain(txns, &part, cycle));
+        let found = found.unwrap_or_else(|| Anomaly::with_explanation(kind, level.order, &[], sentence));
+        Anomaly { cycle: None, ..found }.including(&part.call)
+    })
+}
+
+fn is_violated(facts: &Facts, level: Level, limits: &Limits) -> bool {
+    LevelChecker::new(facts, limits).decide(level).is_violation()
+}
+
 fn of_part(txns: &dyn TxnDetails, part: &Facts, level: Level, limits: &Limits) -> Option<Anomaly> {
     let chain = |order| CHAIN.map(|isolation| Level { isolation, order });
     let levels: Vec<Level> = Order::ALL.into_iter().flat_map(chain).collect();
@@ -69,17 +98,23 @@ fn of_part(txns: &dyn TxnDetails, part: &Facts, level: Level, limits: &Limits) -
     let with = |is_held: bool| {
         let all = levels.iter().zip(&found);
         all.filter(move |(_, found)| {
-            matches!(
-                (found, is_held),
-                (Found::Held, true) | (Found::Violated(_), false)
-            )
+            if is_held {
+                matches!(found, Found::Held)
+            } else {
+                found.is_violation()
+            }
         })
+        .map(|(level, _)| *level)
     };
     let claim = |facts: &Facts, cycle: &Cycle| {
         let (kind, order) = named_by_shape(&cycle.steps)?;
-        let is_true = |(other, found): (&Level, &Found)| {
-            !kind.breaks(order, *other) || matches!(found, Found::Violated(_))
+        // The evidence for an order of writes may rely on sessions or real time, although no step does.
+        let order = if cycle.is_inferred && kind != AnomalyKind::LostUpdate {
+            order.max(cycle.level.order)
+        } else {
+            order
         };
+        let is_true = |(other, found): (&Level, &Found)| !kind.breaks(order, *other) || found.is_violation();
         let is_claimed = kind.breaks(order, level) && levels.iter().zip(&found).all(is_true);
         is_claimed.then(|| {
             explain(
@@ -93,15 +128,15 @@ fn of_part(txns: &dyn TxnDetails, part: &Facts, level: Level, limits: &Limits) -
             )
         })
     };
-    let assuming = |held: Level| {
-        let mut ranks = vec![0; part.len()];
-        for (rank, call) in (0..).zip(LevelChecker::new(part, limits).commits(held)?) {
-            ranks[part.call.binary_search(&call).ok()?] = rank;
-        }
-        let ranked = part.ranked(&ranks);
-        let cycles = with(false)
-            .flat_map(|(violated, _)| cycles(LevelChecker::new(&ranked, limits).decide(*violated)));
-        lost_update(&ranked).into_iter().chain(cycles).find_map(|cycle| {
+    let assuming =
+        |held: Level| {
+            let mut ranks = vec![0; part.len()];
+            for (rank, call) in (0..).zip(LevelChecker::new(part, limits).commits(held)?) {
+                ranks[part.call.binary_search(&call).ok()?] = rank;
+            }
+            let ranked = part.ranked(&ranks);
+            let cycles = with(false).flat_map(|violated| LevelChecker::new(&ranked, limits).cycles(violated));
+            lost_update(&ranked, level).into_iter().chain(cycles).find_map(|cycle| {
             let mut anomaly = claim(&ranked, &cycle)?;
             if guesses(part, &ranked, &[], &cycle.steps).is_none_or(|guesses| !guesses.is_empty()) {
                 let assumed =
@@ -110,31 +145,17 @@ fn of_part(txns: &dyn TxnDetails, part: &Facts, level: Level, limits: &Limits) -
             }
             Some(anomaly)
         })
-    };
+        };
     // A cycle that the search found gives a reason for each order that it relies on, so it is preferred.
-    let mut known = with(false).flat_map(|(_, found)| cycles(found.clone()));
-    let mut anomaly = known
+    let mut known = with(false).flat_map(|violated| LevelChecker::new(part, limits).cycles(violated));
+    let anomaly = known
         .find_map(|cycle| claim(part, &cycle))
-        .or_else(|| with(true).rev().find_map(|(held, _)| assuming(*held)))?;
-    let others: Vec<u32> = part
-        .call
-        .iter()
-        .copied()
-        .filter(|call| !anomaly.calls.contains(call))
-        .collect();
-    anomaly.calls.extend(others);
-    Some(anomaly)
-}
-
-fn cycles(found: Found) -> Vec<Cycle> {
-    match found {
-        Found::Violated(cycles) => cycles,
-        Found::Held | Found::Undecided => Vec::new(),
-    }
+        .or_else(|| with(true).rev().find_map(assuming))?;
+    Some(anomaly.including(&part.call))
 }
 
 /// In a total order of writes, a transaction whose write does not directly follow the version that it read.
-fn lost_update(ranked: &Facts) -> Option<Cycle> {
+fn lost_update(ranked: &Facts, level: Level) -> Option<Cycle> {
     (0..ranked.len() as u32).find_map(|txn| {
         let updates = ranked.seen.of(txn as usize).iter().filter(|seen| seen.updates);
         let mut next = updates.filter_map(|seen| {
@@ -149,7 +170,8 @@ fn lost_update(ranked: &Facts) -> Option<Cycle> {
             order: Order::Free,
             steps: vec![(txn, Kind::Update), (next.next()?, Kind::WriteWrite)],
             is_inferred: false,
-            pairs: Vec::new(),
+            pairs: [].into(),
+            level,
         })
     })
 }
@@ -164,15 +186,15 @@ pub(crate) fn fewest(
     limits: &Limits,
     total_max: usize,
 ) -> Option<Facts> {
-    let is_violated =
-        |part: &Facts| matches!(LevelChecker::new(part, limits).decide(level), Found::Violated(_));
-    let cycle: Vec<u32> = calls
-        .iter()
-        .filter_map(|call| Some(facts.call.binary_search(call).ok()? as u32))
-        .collect();
-    let is_near = facts.with_writers(&cycle);
-    let near = Some(facts.only(|txn| is_near[txn as usize])).filter(is_violated);
-    let mut part = near.or_else(|| (facts.len() <= total_max).then(|| facts.clone()))?;
+    let is_violated = |part: &Facts| is_violated(part, level, limits);
+    let cycle = Vec::from_iter(calls.iter().filter_map(|call| facts.txn(*call)));
+    let near = Some(facts.around(&cycle)).filter(is_violated);
+    let part = near.or_else(|| (facts.len() <= total_max).then(|| facts.clone()))?;
+    Some(minimized(part, limits, is_violated))
+}
+
+/// Removes transactions in chunks of decreasing size, while the rest `is_violated` and there is time.
+pub(crate) fn minimized(mut part: Facts, limits: &Limits, is_violated: impl Fn(&Facts) -> bool) -> Facts {
     let mut chunk = part.len();
     while chunk > 1 {
         chunk = chunk.div_ceil(2);
@@ -185,5 +207,5 @@ pub(crate) fn fewest(
             }
         }
     }
-    Some(part)
+    part
 }

@@ -4,6 +4,7 @@ use rustc_hash::FxHashSet;
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::history::Outcome;
 
+use crate::absent::Absent;
 use crate::anomaly::{Anomalies, AnomalyKind};
 use crate::csr::Lists;
 use crate::messages::shown;
@@ -29,6 +30,8 @@ pub(crate) struct Observed {
     pub(crate) anomalies: Anomalies,
     /// The anomalies that weak levels allow, but that no correct database produces.
     pub(crate) suspicious: Anomalies,
+    /// The rows that predicate reads did not return, by transaction.
+    pub(crate) absent: Vec<Absent>,
     /// The reads of registers whose value several transactions may have written.
     pub(crate) ambiguous: Vec<u32>,
     /// Why some reads could not be resolved.
@@ -47,6 +50,7 @@ impl Observed {
             order: Lists::with_capacity(txns.keys.len(), 0),
             anomalies: Anomalies::default(),
             suspicious: Anomalies::default(),
+            absent: Vec::new(),
             ambiguous: Vec::new(),
             unclear: None,
             unused: None,
@@ -90,11 +94,7 @@ impl Observed {
             // Its read of its own earlier write has already been reported.
             return NOTHING;
         }
-        let initial = txns.calls.initial.as_ref();
-        let initial = initial
-            .filter(|_| !txns.members.contains_key(&read.key))
-            .unwrap_or(&Datum::Nil);
-        let is_initial = same(initial, read.value);
+        let is_initial = same(txns.initial(read.key), read.value);
         let may_have = |write: u32| txns.outcome(txns.writes[write as usize].txn) != Outcome::Fail;
         if is_initial && (write == NONE || !may_have(write)) {
             return INITIAL;

@@ -5,8 +5,8 @@ use splitbrain_checker::call::Calls;
 use splitbrain_checker::codec::Transactions;
 use splitbrain_checker::model::BadCall;
 
-use crate::ambiguous;
 use crate::anomaly::{Anomalies, Anomaly};
+use crate::cycles::Cycle;
 use crate::decide::{Found, LevelChecker};
 use crate::details::TxnDetails;
 use crate::explain::explain;
@@ -14,11 +14,13 @@ use crate::facts::Facts;
 use crate::flat::{self, Flat};
 use crate::graph::TXNS_MAX;
 use crate::level::{Isolation, Level, Order};
-use crate::limits::{Limits, Options};
+use crate::limits::{LimitExceeded, Limits, Options};
 use crate::naming;
 use crate::observe::observe;
 use crate::quick;
+use crate::rows::Rows;
 use crate::txns::Txns;
+use crate::{absent, ambiguous};
 
 /// The result of checking a history against isolation levels.
 #[derive(Clone, Debug)]
@@ -42,6 +44,21 @@ pub struct Report {
 }
 
 impl Report {
+    fn undecided(requested: &[Level], exceeded: LimitExceeded) -> Self {
+        Self {
+            levels: requested
+                .iter()
+                .map(|level| (*level, ClaimVerdict::Unknown))
+                .collect(),
+            anomalies: Vec::new(),
+            suspicious: Vec::new(),
+            unclear: None,
+            limit: Some(exceeded.to_string()),
+            unused: None,
+            groups: 0,
+        }
+    }
+
     /// The verdict for a level, or `None` if it was not requested.
     #[must_use]
     pub fn verdict(&self, level: Level) -> Option<ClaimVerdict> {
@@ -95,49 +112,47 @@ pub(crate) fn check_traceable(
     requested: &[Level],
     limits: &Limits,
 ) -> Result<Report, BadCall> {
-    let txns = match Txns::of(calls, limits)? {
-        Ok(txns) => txns,
-        Err(exceeded) => {
-            return Ok(Report {
-                levels: requested
-                    .iter()
-                    .map(|level| (*level, ClaimVerdict::Unknown))
-                    .collect(),
-                anomalies: Vec::new(),
-                suspicious: Vec::new(),
-                unclear: None,
-                limit: Some(exceeded.to_string()),
-                unused: None,
-                groups: 0,
-            });
-        }
-    };
-    let mut observed = observe(&txns);
-    let facts = Facts::of(&txns, &observed);
+    let checked = Txns::of(calls, limits)?.and_then(|txns| check_txns(&txns, requested, limits));
+    Ok(checked.unwrap_or_else(|exceeded| Report::undecided(requested, exceeded)))
+}
+
+/// Checks translated transactions on rows. The result refers to the original calls.
+pub(crate) fn check_rows(rows: &Rows, requested: &[Level], limits: &Limits) -> Result<Report, BadCall> {
+    let origin = |call: u32| rows.origins[call as usize];
+    let txns = Txns::of(&rows.calls, limits).map_err(|bad| BadCall {
+        call: origin(bad.call),
+        ..bad
+    })?;
+    let checked = txns.and_then(|txns| check_txns(&txns.with_rows(rows), requested, limits));
+    let mut report = checked.unwrap_or_else(|exceeded| Report::undecided(requested, exceeded));
+    for anomaly in report.anomalies.iter_mut().chain(&mut report.suspicious) {
+        anomaly.calls.iter_mut().for_each(|call| *call = origin(*call));
+    }
+    Ok(report)
+}
+
+fn check_txns(txns: &Txns<'_>, requested: &[Level], limits: &Limits) -> Result<Report, LimitExceeded> {
+    let mut observed = observe(txns);
+    absent::observe(txns, &mut observed, limits)?;
+    let facts = Facts::of(txns, &observed);
     let anomalies = std::mem::take(&mut observed.anomalies);
     let levels = Levels {
         reads_determine_order: txns.is_list.contains(&true) || !txns.versions.of_reads.is_empty(),
-        ..Levels::new(&txns, anomalies, observed.unclear.clone())
+        ..Levels::new(txns, anomalies, observed.unclear.clone())
     };
     let mut report = levels.report(&facts, requested, limits, txns.groups());
     drop(facts);
-    ambiguous::resolve(
-        &txns,
-        &mut observed,
-        &mut report,
-        limits,
-        &|observed, requested| {
-            Levels::new(&txns, Anomalies::default(), None).report(
-                &Facts::of(&txns, observed),
-                requested,
-                limits,
-                0,
-            )
-        },
-    );
+    ambiguous::resolve(txns, &mut observed, &mut report, limits, &|facts, requested| {
+        Levels::new(txns, Anomalies::default(), None).report(facts, requested, limits, 0)
+    });
+    let is_open = !report.levels_with(ClaimVerdict::Unknown).is_empty();
     Ok(Report {
         unused: observed.unused,
         suspicious: observed.suspicious.0,
+        limit: limits
+            .reached()
+            .filter(|_| is_open)
+            .map(|exceeded| exceeded.to_string()),
         ..report
     })
 }
@@ -254,8 +269,7 @@ impl<'t> Levels<'t> {
         if cyclic_txns.is_empty() {
             self.hold(Level::STRICT);
         } else {
-            let matters = facts.with_writers(&cyclic_txns);
-            self.decide_each(&facts.only(|txn| matters[txn as usize]), requested, limits);
+            self.decide_each(&facts.around(&cyclic_txns), requested, limits);
         }
     }
 
@@ -311,24 +325,34 @@ impl<'t> Levels<'t> {
             match checker.decide(*level) {
                 Found::Held => self.hold(*level),
                 Found::Undecided => self.mark(*level, ClaimVerdict::Unknown),
-                Found::Violated(cycles) => {
+                Found::Refuted(_) if known.is_some() => {}
+                Found::Refuted(core) => {
                     self.mark(*level, ClaimVerdict::Invalid);
-                    let mut found = Anomalies::default();
-                    let (named, others): (Vec<_>, Vec<_>) = cycles
-                        .iter()
-                        .partition(|cycle| naming::is_well_named(cycle, *level));
-                    for cycle in named.iter().filter(|cycle| known.is_none() || !cycle.is_inferred) {
-                        found.count(explain(self.txns, facts, cycle));
-                    }
-                    let others = others
-                        .into_iter()
-                        .filter(|cycle| known.is_none() || !cycle.is_inferred);
-                    for cycle in others.take(RENAMED_MAX) {
-                        found.count(naming::anomaly(self.txns, facts, cycle, *level, limits));
-                    }
-                    self.anomalies.merge(found.0);
+                    self.anomalies
+                        .merge(vec![naming::refutation(self.txns, facts, &core, *level, limits)]);
+                }
+                Found::Violated(mut cycles) => {
+                    self.mark(*level, ClaimVerdict::Invalid);
+                    cycles.retain(|cycle| known.is_none() || !cycle.is_inferred);
+                    self.explain(facts, cycles, *level, limits);
                 }
             }
         }
+    }
+
+    /// Explains the shortest cycle of each name, and counts the others.
+    fn explain(&mut self, facts: &Facts, cycles: Vec<Cycle>, level: Level, limits: &Limits) {
+        let mut found = Anomalies::default();
+        let (mut named, others): (Vec<_>, Vec<_>) = cycles
+            .into_iter()
+            .partition(|cycle| naming::is_well_named(cycle, level));
+        named.sort_by_key(|cycle| (cycle.kind, cycle.order, cycle.steps.len()));
+        for alike in named.chunk_by(|a, b| (a.kind, a.order) == (b.kind, b.order)) {
+            found.count(explain(self.txns, facts, &alike[0]), alike.len());
+        }
+        for cycle in others.iter().take(RENAMED_MAX) {
+            found.count(naming::anomaly(self.txns, facts, cycle, level, limits), 1);
+        }
+        self.anomalies.merge(found.0);
     }
 }

@@ -9,6 +9,7 @@ use crate::limits::{LimitExceeded, Limits};
 use crate::messages::shown;
 use crate::micro_ops::{MicroOp, MicroOpKind, may_be_list, micro_ops};
 use crate::numbers::Numbers;
+use crate::rows::{Rows, Selection};
 use crate::set_members::Sets;
 use crate::steps::{self, Steps};
 
@@ -37,6 +38,9 @@ pub(crate) struct Txns<'a> {
     pub(crate) writes: Vec<Write<'a>>,
     pub(crate) reads: Vec<Read<'a>>,
     pub(crate) versions: Versions,
+    pub(crate) selections: &'a [Selection],
+    /// The keys that have an initial value of their own.
+    initial_rows: FxHashMap<u32, &'a Datum>,
 }
 
 impl<'a> Txns<'a> {
@@ -56,6 +60,35 @@ impl<'a> Txns<'a> {
             Err(Stopped::Bad(bad)) => Err(bad),
             Err(Stopped::AtSet) => unreachable!("the sets are known the second time"),
         }
+    }
+
+    /// Adds the predicate reads and the initial rows of the history from which the calls were translated.
+    pub(crate) fn with_rows(mut self, rows: &'a Rows) -> Self {
+        self.selections = &rows.selections;
+        let numbers: FxHashMap<&Datum, u32> = self.keys.iter().copied().zip(0..).collect();
+        for (key, value) in &rows.initial {
+            let number = numbers.get(key).copied().unwrap_or_else(|| {
+                self.keys.push(key);
+                self.is_list.push(false);
+                self.keys.len() as u32 - 1
+            });
+            self.initial_rows.insert(number, value);
+        }
+        self
+    }
+
+    /// The value of a register before all transactions.
+    pub(crate) fn initial(&self, key: u32) -> &'a Datum {
+        let common = self
+            .calls
+            .initial
+            .as_ref()
+            .filter(|_| !self.members.contains_key(&key));
+        self.initial_rows
+            .get(&key)
+            .copied()
+            .or(common)
+            .unwrap_or(&Datum::Nil)
     }
 
     /// The estimated memory for this many steps and the data derived from them, in bytes.
@@ -140,6 +173,8 @@ impl<'a, 'l> Reader<'a, 'l> {
             writes: Vec::new(),
             reads: Vec::new(),
             versions: Versions::default(),
+            selections: &[],
+            initial_rows: FxHashMap::default(),
         };
         Self {
             txns,

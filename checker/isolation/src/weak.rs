@@ -24,7 +24,7 @@ pub(crate) fn direct(facts: &Facts, level: Level, limits: &Limits) -> Result<Inf
         Order::RealTime if is_atomic => {
             let kinds = Kinds::of(&[Kind::Session, Kind::RealTime]);
             let graph = graph(facts, &[], kinds, Reads::Last);
-            infer(facts, &graph, kinds, Which::All, false, limits)?
+            infer(facts, &graph, kinds, Which::Items, false, limits)?
         }
         _ => Inferred::default(),
     };
@@ -56,7 +56,7 @@ fn by_session(facts: &Facts, inferred: &mut Inferred) {
     let mut last = vec![(NONE, 0); facts.writers.len()];
     for txn in by_session {
         let session = facts.session[txn as usize];
-        for seen in facts.seen.of(txn as usize) {
+        for seen in facts.items(txn) {
             let (by, version) = last[seen.of.key as usize];
             if by == session {
                 inferred.add(facts, txn, seen.of, Version { version, ..seen.of });
@@ -83,7 +83,7 @@ struct Reader<'f> {
 
 impl Reader<'_> {
     fn look(&mut self, txn: u32, inferred: &mut Inferred) {
-        let seen = self.facts.seen.of(txn as usize);
+        let seen = self.facts.items(txn);
         if seen.len() < 2 {
             return;
         }

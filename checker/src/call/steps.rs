@@ -10,7 +10,7 @@ pub(super) fn is_transaction(value: &Datum) -> bool {
     let is_step = |step: &Datum| match step.as_sequence() {
         Some([f, _, _] | [f, _, _, Datum::Int(_) | Datum::Nil]) => matches!(
             f.as_name(),
-            Some("r" | "read" | "w" | "write" | "append" | "inc" | "increment")
+            Some("r" | "read" | "w" | "write" | "append" | "inc" | "increment" | "insert" | "update" | "rp")
         ),
         _ => false,
     };

@@ -26,6 +26,10 @@ pub fn describe_transaction(call: &Call, all: &[&Call]) -> Option<String> {
                 format!("read {key} -> {}", excerpt(value, &relevant))
             }
             "r" | "read" => format!("read {key}"),
+            "rp" if is_ok => format!("select {key} -> {value}"),
+            "rp" => format!("select {key}"),
+            "insert" => format!("insert {key} with {value}"),
+            "update" => format!("update {key} to {value}"),
             "w" | "write" => format!("write {value} to {key}"),
             "append" | "add" => format!("{f} {value} to {key}"),
             "inc" | "increment" => format!("increment {key} by {value}"),

@@ -137,7 +137,7 @@ fn best_of(reports: &[Report]) -> Option<Report> {
                 .any(|other| (other.kind, other.order) == (anomaly.kind, anomaly.order))
         };
         if !reports.iter().all(has_it) {
-            (anomaly.kind, anomaly.order) = (AnomalyKind::against(level.isolation), level.order);
+            (anomaly.kind, anomaly.order) = (AnomalyKind::against(level.isolation, false), level.order);
         }
         anomaly.steps.push(format!(
             "this is one of {} ways to explain the sums that were read, and each violates {level}",

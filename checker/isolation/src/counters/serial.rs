@@ -43,7 +43,7 @@ pub(super) fn search(counted: &Counted<'_>, limits: &Limits) -> Result<Option<An
                  completion of T1";
             let culprit = [txns[stuck.culprit as usize]];
             Ok(Some(Anomaly::with_explanation(
-                AnomalyKind::against(isolation),
+                AnomalyKind::against(isolation, false),
                 order,
                 &culprit,
                 sentence.to_owned(),

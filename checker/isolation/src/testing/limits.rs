@@ -61,15 +61,8 @@ fn a_serial_order_is_found_among_overlapping_transactions() {
     let (calls, limits) = (calls(&txns), Limits::new(&Options::default()));
     let txns = Txns::of(&calls, &limits).unwrap().unwrap();
     let facts = Facts::of(&txns, &observe(&txns));
-    let ranked = facts.ranked(&crate::serial_order::ranks(&facts).expect("they are strictly serializable"));
-    let kinds = Kinds::of(&[
-        Kind::WriteWrite,
-        Kind::WriteRead,
-        Kind::ReadWrite,
-        Kind::Update,
-        Kind::RealTime,
-    ]);
-    assert!(graph(&ranked, &[], kinds, Reads::Last).order(kinds).is_some());
+    let found = crate::decide::LevelChecker::new(&facts, &limits).decide(Level::STRICT);
+    assert!(matches!(found, crate::decide::Found::Held), "{found:?}");
 }
 
 /// Of ten thousand sessions nothing follows for the order of most writes, and yet one is found.

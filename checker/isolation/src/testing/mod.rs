@@ -11,6 +11,7 @@ mod flat;
 pub(crate) mod generate;
 mod limits;
 mod names;
+mod predicates;
 mod registers;
 mod relation;
 mod repeated;

@@ -6,8 +6,8 @@ use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::call::Calls;
 
 use super::Proof;
-use crate::ambiguous::assume_writes;
 use crate::anomaly::Anomaly;
+use crate::choices::Choices;
 use crate::counters;
 use crate::decide::LevelChecker;
 use crate::facts::Facts;
@@ -15,7 +15,9 @@ use crate::level::{Isolation, Level, Order};
 use crate::limits::{LimitExceeded, Limits, Options};
 use crate::naming::fewest;
 use crate::observe::observe;
+use crate::observed::INITIAL;
 use crate::report::Report;
+use crate::rows;
 use crate::txns::Txns;
 
 /// Builds a proof of the verdict in `report` for `level`. It is returned only if [`Proof::validate`] accepts it.
@@ -29,6 +31,11 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
             "a sum does not identify the increments that it includes, so counters and accounts have no \
              witnesses"
                 .to_owned(),
+        );
+    }
+    if rows::are_in(calls) {
+        return Err(
+            "histories with inserts, updates or predicate reads have no witnesses; omit --witness".to_owned(),
         );
     }
     let limits = Limits::new(options);
@@ -68,7 +75,14 @@ pub fn prove(calls: &Calls, report: &Report, level: Level, options: &Options) ->
 /// A proof for a history that writes its initial values, in which the reads of these values saw the writes.
 fn by_initial_writes(txns: &Txns<'_>, level: Level, limits: &Limits) -> Option<Proof> {
     let mut observed = observe(txns);
-    assume_writes(txns, &mut observed)?;
+    let choices = Choices::of(txns, &observed)?;
+    choices.assign(txns, &mut observed, |read| {
+        Some(
+            read.likeliest()
+                .find(|write| *write != INITIAL)
+                .unwrap_or(INITIAL),
+        )
+    });
     let commits = commits(&Facts::of(txns, &observed), level, limits).ok()?;
     Some(Proof::Valid { commits })
 }
