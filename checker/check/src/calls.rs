@@ -151,6 +151,11 @@ fn by_built_in(
         note_initial_value(&mut outcome, calls, model, options);
         return Ok(outcome);
     }
+    // The search may find a simpler cause than a cycle, but can take far longer.
+    let options = match &strict {
+        Some(strict) if strict.is_broken() => &options.for_explanation(calls.calls.len()),
+        _ => options,
+    };
     // Of transactions the levels that they kept are looked for as well.
     let searching = match strict {
         Some(_) => &options.but_for_part(4),
@@ -164,6 +169,9 @@ fn by_built_in(
     let report = match check(calls, model, &searching.limits()) {
         Ok(report) => report,
         // The search takes no sets, counters or versions, and no registers beside lists.
+        Err(_) if let Some(outcome) = strict.as_ref().and_then(|strict| strict.broken(calls)) => {
+            return Ok(outcome);
+        }
         Err(_) if isolation::has_transactions(model) => {
             return isolation::check(read, calls, file, model, Level::STRICT, claim, options);
         }

@@ -246,8 +246,12 @@ impl Strict {
 
     /// That they are not, with a cycle in the place of what a search would show.
     pub(crate) fn broken(&self, calls: &Calls) -> Option<Outcome> {
-        let is_broken = self.0.verdict(Level::STRICT) == Some(ClaimVerdict::Invalid);
-        is_broken.then(|| outcome_of_calls(calls, &self.0, Level::STRICT))
+        self.is_broken()
+            .then(|| outcome_of_calls(calls, &self.0, Level::STRICT))
+    }
+
+    pub(crate) fn is_broken(&self) -> bool {
+        self.0.verdict(Level::STRICT) == Some(ClaimVerdict::Invalid)
     }
 }
 

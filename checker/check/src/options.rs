@@ -22,6 +22,9 @@ pub struct RunTimes {
     pub final_state_ns: Option<u64>,
 }
 
+const EXPLANATION_TIME: Duration = Duration::from_millis(250);
+const EXPLANATION_TIME_PER_OP: Duration = Duration::from_micros(10);
+
 /// The options of a check.
 #[derive(Clone, Debug)]
 pub struct CheckOptions {
@@ -99,6 +102,19 @@ impl CheckOptions {
     pub(crate) fn but_for_part(&self, parts: u32) -> Self {
         let left = self.time_left();
         self.within(left - left / parts)
+    }
+
+    /// The same for work that only improves the explanation of a known violation among so many operations. A run keeps its
+    /// time, because the explanation identifies its bug.
+    #[must_use]
+    pub fn for_explanation(&self, ops: usize) -> Self {
+        match self.run {
+            Some(_) => self.clone(),
+            None => self.within(
+                self.time_left()
+                    .min(EXPLANATION_TIME + EXPLANATION_TIME_PER_OP * ops as u32),
+            ),
+        }
     }
 
     /// The same with the whole time limit, from now on.

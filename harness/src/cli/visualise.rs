@@ -26,6 +26,8 @@ use crate::workload::Model;
 
 /// The time limit of the search for linearizations. The verdict does not depend on them.
 const ORDERS_TIME_MAX: Duration = Duration::from_secs(30);
+/// A longer history of transactions is decided by its dependencies, and the search would cost many times more.
+const TRANSACTIONS_MAX: usize = 1_000;
 
 /// Checks that the page is requested for a single file, and would not overwrite another file of this check.
 pub(super) fn admits(args: &CheckArgs) -> Result<()> {
@@ -63,8 +65,15 @@ pub(super) fn write(
     let consistency = report.consistency;
     let mut orders_note = "";
     let mut orders = Vec::new();
-    if let (Some(model), true) = (model.built_in(), consistency == Consistency::Linearizable.name()) {
-        match found_orders(read, model, report, &args.by.options().limits()) {
+    if model.has_transactions() && report.ops > TRANSACTIONS_MAX {
+        orders_note = "Linearizations are not shown for so many transactions.";
+    } else if let (Some(built_in), true) = (model.built_in(), consistency == Consistency::Linearizable.name())
+    {
+        let options = match model.has_transactions() {
+            true => args.by.options().for_explanation(report.ops),
+            false => args.by.options(),
+        };
+        match found_orders(read, built_in, report, &options.limits()) {
             Some(found) => orders = found,
             None => {
                 orders_note = "Linearizations are not shown for transactions on sets or counters, with versions, or on registers beside lists.";
