@@ -217,6 +217,18 @@ pub const OPT_IN_WORKLOADS: &[Workload] = &[
         "read, write and delete on independent registers; a deleted value must not return",
         &ops::REGISTER_DELETE,
     ),
+    Workload {
+        mix: || Mix {
+            keys: 4,
+            ops_per_key: 16,
+            ..ops::mix()
+        },
+        ..Workload::new(
+            "predicate",
+            "transactions that insert, update and delete rows, and select them by a condition",
+            &ops::PREDICATE,
+        )
+    },
 ];
 
 /// A workload with an optional Maelstrom name.

@@ -37,11 +37,26 @@ pub const RW_REGISTER: Ops = Ops {
 
 fn effect(call: &Call) -> Effect {
     let steps = call.argument.elements().unwrap_or_default();
-    let reads =
-        |step: &&Datum| matches!(step.elements().as_deref(), Some([f, ..]) if f.as_name() == Some("r"));
+    let reads = |step: &&Datum| matches!(step.elements().as_deref(), Some([f, ..]) if matches!(f.as_name(), Some("r" | "rp")));
     match steps.iter().all(reads) {
         true => Effect::Reads,
         false => Effect::Writes,
+    }
+}
+
+/// The operation that requests these micro-ops.
+pub(super) fn transaction(steps: Vec<Value>) -> Op {
+    let effect = match steps.iter().all(|step| step[0] == "r" || step[0] == "rp") {
+        true => Effect::Reads,
+        false => Effect::Writes,
+    };
+    let value = Value::from(steps);
+    Op {
+        f: "txn",
+        request: request("txn", [("txn", value.clone())]),
+        value,
+        effect,
+        mark: None,
     }
 }
 
@@ -155,19 +170,7 @@ impl OpGenerator for Transactions {
         let count = 1 + self
             .random
             .below(own_max.map_or(self.steps_max, |it| it.get().into()));
-        let steps: Vec<Value> = (0..count).map(|_| self.step(reader)).collect();
-        let effect = match steps.iter().all(|step| step[0] == "r") {
-            true => Effect::Reads,
-            false => Effect::Writes,
-        };
-        let value = Value::from(steps);
-        Op {
-            f: "txn",
-            request: request("txn", [("txn", value.clone())]),
-            value,
-            effect,
-            mark: None,
-        }
+        transaction((0..count).map(|_| self.step(reader)).collect())
     }
 
     fn complete(&mut self, _thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
@@ -223,14 +226,7 @@ impl OpGenerator for Transactions {
 
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {
         let steps = self.live.iter().map(|(key, _)| json!(["r", key, null]));
-        let value: Value = steps.collect();
-        before.is_none().then(|| Op {
-            f: "txn",
-            request: request("txn", [("txn", value.clone())]),
-            value,
-            effect: Effect::Reads,
-            mark: None,
-        })
+        before.is_none().then(|| transaction(steps.collect()))
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub mod mysql;
 pub mod postgresql;
+mod rows;
 mod transaction;
 
 use std::borrow::Cow;
@@ -12,12 +13,13 @@ use crate::padding::{Padding, VALUE_BYTES_MAX};
 use crate::settings::{SettingError, Settings};
 
 /// The workloads whose transactions span several rows.
-pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank"];
+pub const WORKLOADS: &[&str] = &["list-append", "rw-register", "bank", "predicate"];
 
 const ALL_WORKLOADS: &[&str] = &[
     "list-append",
     "rw-register",
     "bank",
+    "predicate",
     "register",
     "set",
     "counter",

@@ -13,6 +13,7 @@ use splitbrain_consensus::{NodeId, Role};
 use tokio::time::timeout;
 
 use self::replication::{LOG_BIN, READ_ONLY, REPLICATION, Replication};
+use super::rows::{self, Table};
 use super::transaction::{Session, StatementError, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, TABLE, in_table, isolation_level};
 use crate::call::{Call, Completion};
@@ -167,10 +168,14 @@ impl Driver for MySql {
             "CREATE TABLE IF NOT EXISTS `{name}`.{} (name VARCHAR(64) PRIMARY KEY, held MEDIUMTEXT NOT NULL)",
             self.account.table
         );
+        let of_rows = format!(
+            "CREATE TABLE IF NOT EXISTS `{name}`.{}",
+            in_table(&self.account.table, rows::TABLE)
+        );
         // On an existing cluster, the run creates only what has its prefix.
         let statements = match self.account.table == TABLE {
-            true => vec![&*database, &table],
-            false => vec![&*table],
+            true => vec![&*database, &table, &of_rows],
+            false => vec![&*table, &of_rows],
         };
         query(&self.account, false, at, &statements).await.map(drop)
     }
@@ -188,6 +193,7 @@ pub(super) struct MariaDbConn {
     statements: BTreeMap<&'static str, String>,
     /// The session's isolation level, by the server's name for it.
     level: Option<&'static str>,
+    table: String,
     /// Whether its server first catches up with the others of its cluster.
     is_synced: bool,
     /// Whether each statement is prepared for one use, within its transaction.
@@ -270,6 +276,7 @@ impl MariaDbConn {
             statements: [READ, WRITE, APPEND, EXISTS]
                 .map(|sql| (sql, in_table(&account.table, sql)))
                 .into(),
+            table: account.table.to_string(),
             level: None,
             is_synced: false,
             prepares_each: false,
@@ -378,6 +385,13 @@ impl Session for MariaDbConn {
 
     async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.execute(APPEND, (name, text).into()).await.map(drop)
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Table, StatementError> {
+        let sql = in_table(&self.table, sql);
+        transcript::sent(|| sql.clone());
+        let rows: Vec<Row> = self.conn.query(sql).await.map_err(|error| classify(&error))?;
+        Ok((self.conn.affected_rows(), rows.iter().map(texts).collect()))
     }
 
     /// A server that loses its cluster during the commit may report a conflict, although the other nodes have

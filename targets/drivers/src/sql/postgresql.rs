@@ -16,6 +16,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{FromSql, Type};
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, Statement};
 
+use super::rows::{self, Table};
 use super::transaction::{Session, StatementError, complete};
 use super::{ALL_WORKLOADS, Account, CHECK_ACCOUNT, SINGLE_ROW, in_table, isolation_level};
 use crate::call::{Call, Completion};
@@ -128,7 +129,8 @@ impl Driver for Postgres {
     }
 
     async fn prepare(&self, at: Endpoint) -> Result<(), StatusError> {
-        query(&self.account, at, &in_table(&self.account.table, SCHEMA))
+        let schema = format!("{SCHEMA}; CREATE TABLE IF NOT EXISTS {}", rows::TABLE);
+        query(&self.account, at, &in_table(&self.account.table, &schema))
             .await
             .map(drop)
     }
@@ -151,6 +153,7 @@ pub(super) struct PostgreSqlConn {
     read: Statement,
     write: Statement,
     append: Statement,
+    table: String,
     padding: Padding,
     commit_lock: Option<Arc<Mutex<()>>>,
     dest: NodeId,
@@ -259,6 +262,7 @@ impl PostgreSqlConn {
                 read,
                 write,
                 append,
+                table: account.table.to_string(),
                 client,
                 padding: account.padding,
                 commit_lock,
@@ -344,6 +348,27 @@ impl Session for PostgreSqlConn {
 
     async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         self.change(&self.append, name, text).await
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Table, StatementError> {
+        let (sql, mut table) = (in_table(&self.table, sql), Table::default());
+        transcript::sent(|| sql.clone());
+        for message in self
+            .client
+            .simple_query(&sql)
+            .await
+            .map_err(|error| classify(&error))?
+        {
+            match message {
+                SimpleQueryMessage::CommandComplete(count) => table.0 = count,
+                SimpleQueryMessage::Row(row) => {
+                    let column = |at: usize| row.try_get(at).ok().flatten().map(str::to_owned);
+                    table.1.push((0..row.len()).map(column).collect());
+                }
+                _ => {}
+            }
+        }
+        Ok(table)
     }
 
     async fn commit(&mut self) -> Result<(), StatementError> {

@@ -12,9 +12,11 @@ use splitbrain_service::forms;
 use splitbrain_service::objects::{Content, Kind, Object, Objects, Step};
 use splitbrain_service::wire::{ErrorCode, Reply, ReplyBody, RequestBody, Served};
 use tokio::sync::Mutex;
+use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
 
 use super::SINGLE_ROW;
+use super::rows::{RowStep, Table};
 use crate::call::{Call, Completion};
 use crate::client::MALFORMED;
 use crate::client::register_name;
@@ -54,6 +56,9 @@ pub(super) trait Session {
     /// Appends to the row's value.
     async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError>;
 
+    /// Executes a statement that names the tables as they are called in the sandbox.
+    async fn query(&mut self, sql: &str) -> Result<Table, StatementError>;
+
     /// Commits the transaction.
     async fn commit(&mut self) -> Result<(), StatementError>;
 
@@ -63,24 +68,27 @@ pub(super) trait Session {
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct RequestFailure {
+pub(super) struct RequestFailure {
     code: ErrorCode,
     text: String,
     /// Whether a transaction may still be open, in which case the session cannot be reused.
     is_open: bool,
+    /// The value that a register held instead of the expected one.
+    found: Option<i64>,
 }
 
 impl RequestFailure {
-    fn new(code: ErrorCode, text: impl Into<String>) -> Self {
+    pub(super) fn new(code: ErrorCode, text: impl Into<String>) -> Self {
         Self {
             code,
             text: text.into(),
             is_open: false,
+            found: None,
         }
     }
 
     /// A transaction cannot take effect before its `COMMIT` is sent.
-    fn before_commit(error: StatementError) -> Self {
+    pub(super) fn before_commit(error: StatementError) -> Self {
         match error {
             StatementError::Conflict(text) => Self::new(ErrorCode::TXN_CONFLICT, text),
             StatementError::Refused(text) => Self::new(ErrorCode::ABORT, text),
@@ -121,9 +129,9 @@ pub(super) async fn complete(
             };
             (Completion::of(reply, is_read), true)
         }
-        Err(RequestFailure { code, text, is_open }) => {
-            (Completion::without_reply(code, is_read, text), !is_open)
-        }
+        Err(RequestFailure {
+            code, text, is_open, ..
+        }) => (Completion::without_reply(code, is_read, text), !is_open),
     }
 }
 
@@ -139,8 +147,17 @@ async fn serve(
     let (version, single_row) = (Version(0), SINGLE_ROW.name);
     match body {
         RequestBody::Other { body, .. } => {
-            let asked = forms::asked(body).map_err(|(code, text)| RequestFailure::new(code, text))?;
             let read_mode = body.get("read_mode").and_then(Value::as_str).unwrap_or_default();
+            if let Some(steps) = body.get("txn").and_then(RowStep::all) {
+                let executed = timeout_at(deadline, execute_row_steps(session, read_mode, &steps)).await;
+                let txn = conclude(session, executed, deadline).await?;
+                let fields = [
+                    ("type".to_owned(), "txn_ok".into()),
+                    ("txn".to_owned(), txn.into()),
+                ];
+                return Ok(ReplyBody::Other(fields.into_iter().collect()));
+            }
+            let asked = forms::asked(body).map_err(|(code, text)| RequestFailure::new(code, text))?;
             let results = transact(session, read_mode, None, &asked.steps, deadline).await?;
             Ok(ReplyBody::Other(asked.form.answer(results)))
         }
@@ -185,8 +202,12 @@ async fn serve(
                     code: code @ ErrorCode::PRECONDITION_FAILED,
                     text,
                     is_open: false,
-                    ..
-                }) => Ok(ReplyBody::error(code, text)),
+                    found,
+                }) => Ok(ReplyBody::Error {
+                    code,
+                    text,
+                    found: found.map(|value| (value, version)),
+                }),
                 Err(failure) => Err(failure),
             }
         }
@@ -205,11 +226,21 @@ async fn transact(
     steps: &[Step],
     deadline: Instant,
 ) -> Result<Vec<Content>, RequestFailure> {
+    let executed = timeout_at(deadline, execute_steps(session, read_mode, expected, steps)).await;
+    conclude(session, executed, deadline).await
+}
+
+/// Commits a transaction whose steps were executed, and otherwise rolls it back.
+async fn conclude<T>(
+    session: &mut impl Session,
+    executed: Result<Result<T, RequestFailure>, Elapsed>,
+    deadline: Instant,
+) -> Result<T, RequestFailure> {
     let open = |code, text: &str| RequestFailure {
         is_open: true,
         ..RequestFailure::new(code, text)
     };
-    let results = match timeout_at(deadline, execute_steps(session, read_mode, expected, steps)).await {
+    let results = match executed {
         Ok(Ok(results)) => results,
         Ok(Err(mut failure)) => {
             let rollback = timeout_at(deadline, session.roll_back()).await;
@@ -249,14 +280,35 @@ async fn execute_steps(
     let mut results = Vec::with_capacity(steps.len());
     for step in steps {
         if let Some(expected) = expected
-            && read_object(session, step.object()).await? != Content::Number(expected)
+            && let held = read_object(session, step.object()).await?
+            && held != Content::Number(expected)
         {
-            return Err(RequestFailure::new(
-                ErrorCode::PRECONDITION_FAILED,
-                "the register holds another value",
-            ));
+            let found = if let Content::Number(value) = held {
+                Some(value)
+            } else {
+                None
+            };
+            return Err(RequestFailure {
+                found,
+                ..RequestFailure::new(ErrorCode::PRECONDITION_FAILED, "the register holds another value")
+            });
         }
         results.push(execute_step(session, step).await?);
+    }
+    Ok(results)
+}
+
+/// The same for steps on rows.
+async fn execute_row_steps(
+    session: &mut impl Session,
+    read_mode: &str,
+    steps: &[RowStep<'_>],
+) -> Result<Vec<Value>, RequestFailure> {
+    let begun = session.begin(read_mode, steps.iter().all(RowStep::is_read)).await;
+    begun.map_err(RequestFailure::before_commit)?;
+    let mut results = Vec::with_capacity(steps.len());
+    for step in steps {
+        results.push(step.execute(session).await?);
     }
     Ok(results)
 }

@@ -19,6 +19,9 @@ struct Rows {
     is_silent: bool,
     levels: Vec<String>,
     read_only: Vec<bool>,
+    /// The statements on rows, and the result of each.
+    statements: Vec<String>,
+    table: Table,
     padding: Padding,
     commit_lock: Option<Arc<Mutex<()>>>,
 }
@@ -60,6 +63,11 @@ impl Session for Rows {
     async fn append(&mut self, name: &str, text: &str) -> Result<(), StatementError> {
         let before = self.open.get(name).cloned().unwrap_or_default();
         self.change(name, before + text)
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Table, StatementError> {
+        self.statements.push(sql.to_owned());
+        Ok(self.table.clone())
     }
 
     async fn commit(&mut self) -> Result<(), StatementError> {
@@ -207,4 +215,36 @@ async fn a_padded_value_is_read_only_if_it_is_intact() {
         read_object(&mut rows, &object).await,
         Ok(Content::List(vec![7, 8]))
     );
+}
+
+#[tokio::test]
+async fn steps_on_rows_become_statements() {
+    let mut rows = Rows {
+        table: (1, vec![vec![Some("4".into()), Some("17".into())]]),
+        ..Rows::default()
+    };
+    let steps = |selected| {
+        json!([
+            ["insert", 1, 12],
+            ["update", 2, 13],
+            ["delete", 3],
+            ["rp", ["between", 10, 19], selected]
+        ])
+    };
+    let response = execute_request(&mut rows, json!({"type": "txn", "txn": steps(Value::Null)})).await;
+    assert_eq!(response.unwrap()["txn"], steps(json!([[4, 17]])));
+    let expected = [
+        "INSERT INTO objects_rows VALUES (1, 12)",
+        "UPDATE objects_rows SET val = 13 WHERE id = 2",
+        "DELETE FROM objects_rows WHERE id = 3",
+        "SELECT id, val FROM objects_rows WHERE val BETWEEN 10 AND 19",
+    ];
+    assert_eq!(rows.statements, expected);
+}
+
+#[tokio::test]
+async fn a_transaction_whose_update_matches_no_row_has_no_effect() {
+    let request = json!({"type": "txn", "txn": [["update", 2, 13]]});
+    let failure = execute_request(&mut Rows::default(), request).await.unwrap_err();
+    assert!(failure.code.is_definite() && !failure.is_open, "{failure:?}");
 }
