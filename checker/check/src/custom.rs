@@ -9,8 +9,8 @@ use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
 
-use crate::Effect;
 use crate::ViolatedRule;
+use crate::{Effect, abbreviate};
 
 /// Decides whether the history of a workload is correct.
 pub trait Checker: Sync {
@@ -81,11 +81,21 @@ pub struct Violation {
 /// A call of a custom workload in words, with its key, argument and result.
 #[must_use]
 pub fn describe(call: &Call) -> String {
-    let argument = (call.argument != Datum::Nil).then(|| format!(" {}", call.argument));
-    let key = call.key.as_ref().map(|key| format!(" on key {key}"));
+    describe_with(call, Datum::to_string)
+}
+
+/// The same with long values abbreviated.
+#[must_use]
+pub fn describe_briefly(call: &Call) -> String {
+    describe_with(call, abbreviate::value)
+}
+
+fn describe_with(call: &Call, text: fn(&Datum) -> String) -> String {
+    let argument = (call.argument != Datum::Nil).then(|| format!(" {}", text(&call.argument)));
+    let key = call.key.as_ref().map(|key| format!(" on key {}", text(key)));
     let result = match call.outcome {
         Outcome::Fail => Some(" failed".to_owned()),
-        Outcome::Ok | Outcome::Info => call.answer.as_ref().map(|answer| format!(" -> {answer}")),
+        Outcome::Ok | Outcome::Info => call.answer.as_ref().map(|answer| format!(" -> {}", text(answer))),
     };
     [Some(call.f.to_string()), argument, key, result]
         .into_iter()

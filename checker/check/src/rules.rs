@@ -15,7 +15,7 @@ use splitbrain_checker::{ClaimVerdict, Verdict};
 
 use crate::calls::has_unordered_sessions;
 use crate::counterexample::{bad_call, counterexample};
-use crate::custom::{self, Checker, describe};
+use crate::custom::{self, Checker, describe, describe_briefly};
 use crate::explanation::Explanation;
 use crate::{CheckOptions, Claim, EVENTUAL, Error, Model, OWN_RULE, Outcome, Result, plural};
 
@@ -189,7 +189,9 @@ pub(crate) fn by_custom(
         .iter_mut()
         .for_each(Explanation::forget_minimality);
     for op in outcome.counterexample.iter_mut().flat_map(|found| &mut found.ops) {
-        (op.text, op.in_short) = (describe(&calls.calls[op.index as usize]), None);
+        let call = &calls.calls[op.index as usize];
+        (op.text, op.in_short) = (describe(call), Some(describe_briefly(call)));
+        op.in_short.take_if(|short| *short == op.text);
     }
     Ok(outcome)
 }

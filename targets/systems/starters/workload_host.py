@@ -177,7 +177,7 @@ def explain(error: BaseException) -> str:
     """The traceback, without the frames of this program."""
     if isinstance(error, WorkloadError):
         return str(error)
-    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if not frame.filename.startswith("<")]
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if not frame.filename.startswith("<") and frame.filename != explain.__code__.co_filename]
     last = [] if isinstance(error, KeyboardInterrupt) else traceback.format_exception_only(type(error), error)
     return "".join(["Traceback (most recent call last):\n", *traceback.format_list(frames[-10:]), *last]).rstrip()
 
@@ -346,7 +346,7 @@ def check_integers(value: Any) -> None:
 class Model:
     """Responds to the requests for operations and for the model. Each method is named after its request."""
 
-    def __init__(self, workload: ModuleType) -> None:
+    def __init__(self, workload: Any) -> None:
         self.workload = workload
         self.randoms: dict[int, Random] = {}
         self.clients: dict[int, Generator[Any, Any, Any]] = {}
@@ -357,7 +357,7 @@ class Model:
         self.partitions: dict[Any, str] = {}
         # Whether two equal states have differed in the order of a dictionary, and whether `step` depends on that order.
         self.has_merged = self.is_ordered = False
-        functions = ("initial", "step", "partition", "check")
+        functions = ("initial", "step", "partition", "check", "eventually")
         self.constants = constants([getattr(workload, name, None) for name in functions])
 
     def decoded(self, op: Message) -> Message:
@@ -368,16 +368,18 @@ class Model:
         return {**op, "f": next(spellings, op["f"])}
 
     def describe(self) -> Message:
-        defined = {name for name in vars(self.workload) if callable(getattr(self.workload, name))}
+        defined = {name for name in dir(self.workload) if callable(getattr(self.workload, name))}
         is_sequential = {"initial", "step"} <= defined
-        if is_sequential == ("check" in defined):
-            raise WorkloadError("define either `initial()` and `step(state, op)`, or `check(history)`")
+        if not is_sequential and not defined & {"check", "eventually"}:
+            raise WorkloadError("define `initial()` and `step(state, op)`, or `check(history)`, or `eventually(history)`")
         reads = getattr(self.workload, "READS", ())
         if isinstance(reads, str) or not all(isinstance(name, str) for name in reads):
             raise WorkloadError('READS must list the names of operations, as in READS = {"balance"}')
         return {
             "reads": sorted(reads),
             "sequential": is_sequential,
+            "has_check": "check" in defined,
+            "has_eventually": "eventually" in defined,
             "partitioned": "partition" in defined,
             "runnable": {"generate", "Client"} <= defined,
             "has_final": hasattr(self.workload, "final"),
@@ -397,15 +399,15 @@ class Model:
             op = next(op, None)
         return self.request(generate, op)
 
-    def final(self, client: int | None = None, result: Any = None) -> Message:
+    def final(self, client: int | None = None, result: Any = UNKNOWN) -> Message:
         final: Any = getattr(self.workload, "final", list)
         if client is None:
             ops = final()
             if isinstance(ops, GeneratorType) and ops.gi_code.co_name != "<genexpr>":
                 raise misuse(final, "it returned a generator, which would receive no results; use `yield from`")
             return {"ops": [self.request(final, op) for op in ops]}
-        if client not in self.finals:
-            self.finals[client] = with_returned(final())
+        if result is UNKNOWN:
+            self.finals[client], result = with_returned(final()), None
         try:
             return {"ops": [self.request(final, self.finals[client].send(result))]}
         except StopIteration:
@@ -504,20 +506,25 @@ class Model:
         return {"restart": "states"}
 
     def check(self, history: list[Message]) -> Message:
+        return self.evaluate(self.workload.check, history)
+
+    def eventually(self, history: list[Message]) -> Message:
+        return self.evaluate(self.workload.eventually, history)
+
+    def evaluate(self, check: Callable[..., Any], history: list[Message]) -> Message:
         history = list(map(self.decoded, history))
-        check, ops = self.workload.check, tuple(Op(**op, position=index) for index, op in enumerate(history))
+        ops = tuple(Op(**op, position=index) for index, op in enumerate(history))
         arguments, started = repr(history), time.monotonic()
-        violations = self.violations(ops)
+        violations = self.violations(check, ops)
         is_repeated = time.monotonic() - started < REPEATED_CHECK_SECONDS_MAX
         if repr(history) != arguments:
             raise misuse(check, "it modified the history; work on a copy instead")
-        if is_repeated and violations != self.violations(ops):
+        if is_repeated and violations != self.violations(check, ops):
             raise misuse(check, "it is not deterministic; make its result depend only on the history")
         return violations
 
-    def violations(self, history: tuple[Op, ...]) -> Message:
+    def violations(self, check: Callable[..., Any], history: tuple[Op, ...]) -> Message:
         """Returns the first violation of each rule. A single `violation` may hide those of other rules."""
-        check = self.workload.check
         returned = check(history)
         is_several = isinstance(returned, (list, tuple, GeneratorType))
         by_rule: dict[str, Message] = {}
@@ -563,37 +570,41 @@ def statement_at(path: str, line: int) -> tuple[str, int]:
     return (texts[-1], texts.count(texts[-1]) - 1) if texts else ("", line)
 
 
+def respond(model: Callable[[], Model], line: bytes, errors: type[BaseException] = BaseException) -> bytes:
+    """The response to a request of the model protocol. An exception among `errors` becomes its message."""
+    encode = json.JSONEncoder(default=expected_json, allow_nan=False, check_circular=False).encode
+    request = json.loads(line)
+    try:
+        fields = getattr(model(), request.pop("type"))(**request)
+        try:
+            response = encode(fields)
+        except (TypeError, ValueError):
+            if "matches" not in fields:
+                raise
+            results = [result for _, result in fields["outcomes"]]
+            raise misuse(model().workload.step, f"its results {results} {NOT_JSON}") from None
+        if LONG_NUMBER.search(response):
+            # The results of a step were already compared, and are only displayed.
+            if "matches" in fields:
+                response = encode(json.loads(response, parse_int=unrounded))
+            else:
+                check_integers(fields)
+    except NeedsProcess:
+        response = encode({"restart": "process"})
+    except (errors, Interruption) as error:
+        response = encode({"error": explain(error)})
+    return response.encode() + b"\n"
+
+
 def serve_model(path: str) -> None:
     # Whatever the workload prints must not reach the protocol.
     responses = os.fdopen(os.dup(sys.stdout.fileno()), "wb", buffering=0)
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    encode = json.JSONEncoder(default=expected_json, allow_nan=False, check_circular=False).encode
-    # A background job inherits an ignored SIGINT, by which Splitbrain asks for the traceback of a hang.
+    # Splitbrain interrupts a workload that hangs, to get its traceback. A background job inherits an ignored SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    model = None
+    model = functools.cache(lambda: Model(load(path)))
     for line in sys.stdin.buffer:
-        request = json.loads(line)
-        try:
-            model = model or Model(load(path))
-            fields = getattr(model, request.pop("type"))(**request)
-            try:
-                response = encode(fields)
-            except (TypeError, ValueError):
-                if "matches" not in fields:
-                    raise
-                results = [result for _, result in fields["outcomes"]]
-                raise misuse(model.workload.step, f"its results {results} {NOT_JSON}") from None
-            if LONG_NUMBER.search(response):
-                # The results of a step were already compared, and are only displayed.
-                if "matches" in fields:
-                    response = encode(json.loads(response, parse_int=unrounded))
-                else:
-                    check_integers(fields)
-        except NeedsProcess:
-            response = encode({"restart": "process"})
-        except BaseException as error:  # noqa: BLE001 - Splitbrain interrupts a workload that hangs, to get its traceback
-            response = encode({"error": explain(error)})
-        responses.write(response.encode() + b"\n")
+        responses.write(respond(model, line))
 
 
 def call_client(function: Callable[..., Any], *arguments: Any) -> Any:

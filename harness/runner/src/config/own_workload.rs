@@ -12,6 +12,11 @@ impl Plan {
         self.spec().has_workload()
     }
 
+    /// The program of its own workload, in a run that has loaded it.
+    pub(crate) fn workload_program(&self) -> Option<&'static Program> {
+        self.resolved.program
+    }
+
     /// Whether `--keys` affects its workload.
     #[must_use]
     pub fn has_keys(&self) -> bool {

@@ -12,6 +12,7 @@ use crate::config::plan::JudgedMode;
 use crate::workload::OpGenerator;
 
 /// The registers of the final reads, shared by all clients.
+#[derive(Default)]
 pub(crate) struct FinalKeys {
     /// The keys to read at every node, the written ones first.
     all: Vec<Key>,
@@ -28,6 +29,15 @@ struct Required {
     keys: BTreeSet<Key>,
     /// The key that was handed out last.
     cursor: Key,
+}
+
+impl Default for Required {
+    fn default() -> Self {
+        Self {
+            keys: BTreeSet::new(),
+            cursor: Key(0),
+        }
+    }
 }
 
 impl FinalKeys {
@@ -71,7 +81,7 @@ impl FinalKeys {
 
     /// A written key that has not been read yet, if this read mode can satisfy that requirement. The keys are handed out in turn.
     pub(super) fn next_required(&self, read_mode: usize) -> Option<Key> {
-        let mut required = self.is_conclusive[read_mode].then(|| self.required())?;
+        let mut required = self.is_conclusive.get(read_mode)?.then(|| self.required())?;
         let mut later = required
             .keys
             .range((Bound::Excluded(required.cursor), Bound::Unbounded));
@@ -87,7 +97,7 @@ impl FinalKeys {
     /// The next key that no client has read at this node.
     pub(super) fn next_at(&self, node: usize) -> Option<Key> {
         self.all
-            .get(self.taken[node].fetch_add(1, Ordering::Relaxed))
+            .get(self.taken.get(node)?.fetch_add(1, Ordering::Relaxed))
             .copied()
     }
 

@@ -74,7 +74,7 @@ pub(crate) struct Limits {
 /// # Errors
 /// If the history can no longer be written.
 pub(crate) async fn run(
-    clients: Vec<Client>,
+    clients: &mut Vec<Client>,
     keys: FinalKeys,
     nodes: &[String],
     limits: Limits,
@@ -85,7 +85,7 @@ pub(crate) async fn run(
     let large = elements.map(|elements| Arc::new(LargeReads::new(elements, limits)));
     let (keys, is_served) = (Arc::new(keys), Arc::new(AtomicBool::new(false)));
     let mut tasks = JoinSet::new();
-    for mut client in clients {
+    for mut client in clients.drain(..) {
         let (large, keys, is_served) = (large.clone(), Arc::clone(&keys), Arc::clone(&is_served));
         tasks.spawn(async move {
             let ended = match large {
@@ -95,7 +95,7 @@ pub(crate) async fn run(
             io::Result::Ok((client, ended))
         });
     }
-    let (mut clients, mut attempts, mut endings) = (Vec::new(), Vec::new(), BTreeMap::<usize, Ending>::new());
+    let (mut attempts, mut endings) = (Vec::new(), BTreeMap::<usize, Ending>::new());
     while let Some(ended) = tasks.join_next().await {
         let (client, (of_client, last_ops)) = ended.map_err(io::Error::other)??;
         clients.push(client);
@@ -137,7 +137,7 @@ pub(crate) async fn run(
     if let Some(load) = load.filter(|_| problems.is_empty()) {
         load.generator().finish();
         if let Some((convergence, limit)) = load.convergence.get().zip(limits.convergence) {
-            converged = convergence.wait(&mut clients, &attempts, limit).await?;
+            converged = convergence.wait(clients, &attempts, limit).await?;
         }
     }
     let final_state_ns = converged.as_ref().map(|it| it.from_ns);

@@ -190,7 +190,7 @@ mod tests {
             });
             Client::new(Thread(thread), place, session, Arc::clone(&load))
         };
-        let clients = plan.placements().into_iter().enumerate().map(client).collect();
+        let mut clients = plan.placements().into_iter().enumerate().map(client).collect();
         let limits = Limits {
             stall: PAUSE,
             load: Duration::from_secs(3600),
@@ -198,7 +198,7 @@ mod tests {
             convergence: None,
         };
         let keys = FinalKeys::new(&**load.generator(), 1, &plan.read_modes);
-        let reads = final_reads::run(clients, keys, &plan.all_nodes(), limits)
+        let reads = final_reads::run(&mut clients, keys, &plan.all_nodes(), limits)
             .await
             .unwrap();
         (reads.problems, load.served.reads(0))

@@ -1,20 +1,18 @@
 //! `doctor SYSTEM`: starts a cluster, tries each operation once, and shows the requests, the responses and what is wrong.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
 use serde_json::json;
-use splitbrain_checker::history::VersionScope;
+use splitbrain_drivers::StatusError;
 use splitbrain_drivers::secrets::{Length, known, redact, truncated};
-use splitbrain_drivers::{StatusError, transcript};
 use splitbrain_nemesis::sandbox::Entered;
 use tokio::runtime;
 use tokio::task::JoinSet;
 
 use super::live::{Stage, TICK};
-use super::preflight::{Exchange, describe};
+use super::preflight::Exchange;
 use super::start_up::statuses;
 use super::{enter_sandbox, no_sandbox, preflight, record, used};
 use crate::cluster::container;
@@ -27,18 +25,12 @@ use crate::config::registry::Registry;
 use crate::config::{self, claims};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result, host};
-use crate::load::response::interpret;
-use crate::load::{NodeSession, SessionSetup};
 use crate::output::Print;
 use crate::recording::{self, Journal, Symptoms};
 use crate::store::{RunDirectory, secrets};
-use crate::workload::{Thread, Workload};
+use crate::workload::Workload;
 use crate::{fetch, output};
 
-/// How many operations of a workload are generated to find one of each kind.
-const SAMPLES: usize = 40;
-/// How many transactions are skipped per workload, so that two workloads do not share keys.
-const SKIPPED_TRANSACTIONS: usize = 5_000;
 /// How much of a request or a response is shown.
 const LINE_CHARS_MAX: usize = 400;
 
@@ -204,7 +196,7 @@ fn render(sections: &[Section], width: usize) -> String {
     text
 }
 
-fn finding(what: &str, result: std::result::Result<String, String>) -> Exchange {
+pub(super) fn finding(what: &str, result: std::result::Result<String, String>) -> Exchange {
     Exchange {
         what: what.to_owned(),
         transcript: Vec::new(),
@@ -300,66 +292,5 @@ impl<'a> Stage {
             }
         }
         Ok(sections)
-    }
-
-    /// Tries one operation of each kind of the workload, in each read mode.
-    async fn sample(&self, view: &View, index: usize) -> Result<Vec<Exchange>> {
-        let (plan, workload, thread) = (&self.plan, self.plan.workload()?, Thread(0));
-        let mut generator = plan.generator()?;
-        if workload.ops.is_some_and(|ops| ops.model.has_transactions()) {
-            (0..index * SKIPPED_TRANSACTIONS).for_each(|_| drop(generator.next(thread, false)));
-        }
-        let mut exchanges = Vec::new();
-        for mode in &plan.read_modes {
-            let mut session = NodeSession::new(SessionSetup {
-                client: "doctor".to_owned(),
-                nodes: self
-                    .first_choice(view)
-                    .iter()
-                    .chain(self.cluster.addrs())
-                    .map(|at| (at.id, at.client))
-                    .collect(),
-                first: 0,
-                movement: None,
-                read_mode: mode.name.clone(),
-                timeout: 4 * plan.load.op_timeout.0,
-                driver: self.cluster.driver().clone(),
-                has_sessions: self.system.has_sessions(),
-                has_versions: plan.versions()? != Some(VersionScope::None),
-                greeting: plan.greeting(),
-            });
-            let mut tried = BTreeSet::new();
-            for _ in 0..SAMPLES {
-                let op = generator.next(thread, false);
-                if let Some(error) = generator.error() {
-                    exchanges.push(finding("generator", Err(error)));
-                    break;
-                } else if op.is_local() {
-                    let _ = generator.act(thread, &op);
-                } else if !session.omits(&op) && tried.insert(op.f) {
-                    let (exchanged, transcript) = transcript::record(session.call(&op)).await;
-                    let result = describe(&exchanged.completion);
-                    // A comparison that fails is a response like any other.
-                    let is_served = exchanged.completion.error.is_none()
-                        || op.as_register().is_some() && !exchanged.refused;
-                    let (_, malformed) = interpret(
-                        &mut *generator,
-                        (thread, &op),
-                        exchanged.completion,
-                        plan.cluster.nodes.len(),
-                    );
-                    exchanges.push(Exchange {
-                        what: format!("{} (`{}`)", op.f, mode.name),
-                        transcript,
-                        result: match malformed {
-                            Some(problem) => Err(format!("the response {problem}")),
-                            None if is_served => Ok(result),
-                            None => Err(result),
-                        },
-                    });
-                }
-            }
-        }
-        Ok(exchanges)
     }
 }

@@ -63,6 +63,13 @@ impl Early {
     pub(crate) fn start(plan: &Plan, pen: Pen) -> Result<Self> {
         let (finder, found) = watch::channel(None);
         let mut early = Self { found, stop: None };
+        // Such a workload is never checked early, so its final operations are the only reader of the copy.
+        if plan
+            .workload_program()
+            .is_some_and(|program| program.has_eventually)
+        {
+            pen.copy_to(Some(Buffer::new(&plan.header())));
+        }
         if !plan.stops_on_violation() && !plan.stops_when_decided {
             return Ok(early);
         }

@@ -170,7 +170,13 @@ impl Stage {
                 reads_min: self.plan.ok_ops_min(),
                 convergence: Some(recovery_time),
             };
-            let reads = final_reads::run(clients, keys, &self.plan.all_nodes(), limits).await;
+            let reads = match self.plan.workload_program() {
+                Some(program) => {
+                    self.final_operations(program, &mut clients, limits, recovery_time)
+                        .await
+                }
+                None => final_reads::run(&mut clients, keys, &self.plan.all_nodes(), limits).await,
+            };
             let FinalReads {
                 registers: reads,
                 mut problems,
@@ -213,7 +219,7 @@ impl Stage {
     pub(super) async fn read_after_violation(
         &mut self,
         view: &View,
-        clients: Vec<Client>,
+        mut clients: Vec<Client>,
         load: &Load,
     ) -> Option<String> {
         let (nodes, stall) = (self.plan.all_nodes(), self.final_reads_limit());
@@ -229,7 +235,7 @@ impl Stage {
             if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
                 return None;
             }
-            final_reads::run(clients, keys, &nodes, limits)
+            final_reads::run(&mut clients, keys, &nodes, limits)
                 .await
                 .err()
                 .map(|error| error.to_string())

@@ -7,6 +7,7 @@
 //! Once the directory exists, an error is recorded like any other observation, and becomes part of the verdict.
 
 pub mod diagnosis;
+mod final_operations;
 pub mod interrupt;
 pub mod progress;
 
@@ -18,6 +19,7 @@ mod monitor;
 mod preflight;
 mod record;
 mod rendered;
+mod sampling;
 mod service_wait;
 mod set_up;
 mod shown_logs;

@@ -1,12 +1,12 @@
 //! The operations of a workload's program.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::finals::Finals;
 use super::process::{Process, STEP_TIMEOUT};
 use crate::masking::masked_data;
 use crate::workload::ops::{Effect, Op};
@@ -40,22 +40,16 @@ pub(super) struct Generator {
     completed: HashMap<Thread, usize>,
     /// If final operations depend on results: each client's current one, or `None` once it has finished.
     current: HashMap<Thread, Option<Generated>>,
-    /// It is set until the final operations are complete.
-    awaits_final: Option<&'static AtomicBool>,
+    finals: Option<&'static Finals>,
+    /// The repetition of the final operations that those fields describe.
+    repetition: u32,
 }
 
 impl Generator {
-    pub(super) fn new(
-        process: Result<Process, String>,
-        seed: u64,
-        awaits_final: Option<&'static AtomicBool>,
-    ) -> Self {
-        if let (Ok(process), Some(awaits_final)) = (&process, awaits_final) {
-            let description = &process.description;
-            awaits_final.store(
-                description.has_final || description.stepwise_final,
-                Ordering::Relaxed,
-            );
+    pub(super) fn new(process: Result<Process, String>, seed: u64, finals: Option<&'static Finals>) -> Self {
+        if let (Ok(process), Some(finals)) = (&process, finals) {
+            finals.progress().is_pending =
+                process.description.has_final || process.description.stepwise_final;
         }
         Self {
             process,
@@ -65,7 +59,8 @@ impl Generator {
             final_ops: None,
             completed: HashMap::new(),
             current: HashMap::new(),
-            awaits_final,
+            finals,
+            repetition: 0,
         }
     }
 
@@ -88,6 +83,22 @@ impl Generator {
 
         self.current.insert(thread, next.clone());
         next
+    }
+
+    /// The same for final operations that do not depend on results.
+    fn next_listed(&mut self, thread: Thread) -> Option<Generated> {
+        if self.final_ops.is_none() {
+            let ops = self.ask::<Final>("final", "")?.ops;
+            self.finals?
+                .progress()
+                .names
+                .extend(ops.iter().map(|op| op.f.clone()));
+            self.final_ops = Some(ops);
+        }
+        self.final_ops
+            .as_ref()?
+            .get(*self.completed.entry(thread).or_default())
+            .cloned()
     }
 
     fn op(&mut self, Generated { f, value }: Generated) -> Option<Op> {
@@ -161,22 +172,24 @@ impl OpGenerator for Generator {
     }
 
     fn last(&mut self, thread: Thread, _before: Option<&Value>) -> Option<Op> {
-        if self.process.as_ref().ok()?.description.stepwise_final {
-            return self.next_final(thread).and_then(|generated| self.op(generated));
+        let finals = self.finals?;
+        let repetitions = finals.progress().repetitions;
+        if std::mem::replace(&mut self.repetition, repetitions) != repetitions {
+            self.completed.clear();
+            self.current.clear();
         }
-        if self.final_ops.is_none() {
-            self.final_ops = Some(self.ask::<Final>("final", "")?.ops);
-        }
-        let generated = self
-            .final_ops
-            .as_ref()?
-            .get(*self.completed.entry(thread).or_default())?;
-        self.op(generated.clone())
+        let generated = match self.process.as_ref().ok()?.description.stepwise_final {
+            true => self.next_final(thread),
+            false => self.next_listed(thread),
+        };
+        let op = self.op(generated?)?;
+        finals.progress().names.insert(op.f.to_owned());
+        Some(op)
     }
 
     fn finish(&mut self) {
-        if let Some(awaits_final) = self.awaits_final {
-            awaits_final.store(false, Ordering::Relaxed);
+        if let Some(finals) = self.finals {
+            finals.progress().is_pending = false;
         }
     }
 

@@ -4,15 +4,16 @@
 //! of a stored run has no command, so opening a run never executes code from it.
 
 mod explanation;
+mod finals;
 pub(crate) mod generator;
 mod json;
 mod model;
 mod process;
+mod rules;
 mod search;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_checker::call::Call;
@@ -21,6 +22,7 @@ use splitbrain_checker::model::BadCall;
 use splitbrain_reports::results::ViolatedRule;
 use splitbrain_systems::{Task, python_workload};
 
+use self::finals::Finals;
 use self::generator::Generator;
 use self::model::Session;
 use self::process::{Launch, Process};
@@ -43,9 +45,11 @@ pub(crate) struct Program {
     pub(crate) reads: BTreeSet<String>,
     /// The same according to the running model. For `check --model`, they are unknown until it starts.
     described_reads: OnceLock<BTreeSet<String>>,
-    is_sequential: bool,
-    /// Whether the run has final operations that are not complete.
-    awaits_final: AtomicBool,
+    /// Whether it has only a sequential model.
+    is_prefix_closed: bool,
+    /// Whether it has rules that must hold eventually.
+    pub(crate) has_eventually: bool,
+    finals: Finals,
     /// The running model, which keeps its transitions for later checks of the same run, or its first error.
     session: Mutex<Option<std::result::Result<Session, BadCall>>>,
 }
@@ -57,8 +61,9 @@ impl Program {
             launch,
             reads,
             described_reads: OnceLock::new(),
-            is_sequential: false,
-            awaits_final: AtomicBool::new(false),
+            is_prefix_closed: false,
+            has_eventually: false,
+            finals: Finals::default(),
             session: Mutex::new(None),
         }
     }
@@ -79,8 +84,15 @@ impl Program {
                 launch.task.name
             )));
         }
+        if description.has_eventually && !description.has_final && !description.stepwise_final {
+            return Err(Failure::Usage(format!(
+                "{} defines `eventually` but no `final`; define `final()` with the reads that its rules need",
+                launch.task.name
+            )));
+        }
         Ok(Box::leak(Box::new(Self {
-            is_sequential: description.sequential,
+            is_prefix_closed: description.sequential && !description.has_check && !description.has_eventually,
+            has_eventually: description.has_eventually,
             ..Self::new(name, Some(launch), description.reads)
         })))
     }
@@ -114,7 +126,35 @@ impl Program {
             .launch
             .as_ref()
             .map_or(Err(NOT_STARTED.to_owned()), Process::start);
-        Box::new(Generator::new(process, seed, Some(&self.awaits_final)))
+        Box::new(Generator::new(process, seed, Some(&self.finals)))
+    }
+
+    /// Whether a rule that must eventually hold does not hold yet. If so, the generator begins the final operations again.
+    pub(crate) fn repeats_final(&self, calls: &[Call], limits: &Options) -> bool {
+        let is_lagging = self.with_session(|session| Ok(session.is_lagging(calls, limits)));
+        let repeats = is_lagging == Ok(Some(true));
+        let mut progress = self.finals.progress();
+        progress.is_pending |= repeats;
+        progress.repetitions += u32::from(repeats);
+        repeats
+    }
+
+    /// Uses the running model. `None` if the program must not be started.
+    fn with_session<T>(
+        &self,
+        action: impl FnOnce(&mut Session) -> std::result::Result<T, BadCall>,
+    ) -> std::result::Result<Option<T>, BadCall> {
+        let Some(launch) = &self.launch else {
+            return Ok(None);
+        };
+        let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = session.get_or_insert_with(|| Session::start(launch));
+        let running = running.as_mut().map_err(|error| error.clone())?;
+        self.described_reads.get_or_init(|| running.reads().clone());
+        // A run reports the first error of its model. `check` continues with its next file.
+        action(running)
+            .map(Some)
+            .inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))
     }
 }
 
@@ -179,7 +219,7 @@ impl Checker for Program {
     }
 
     fn is_prefix_closed(&self) -> bool {
-        self.is_sequential
+        self.is_prefix_closed
     }
 
     fn keeps_case(&self) -> bool {
@@ -199,27 +239,8 @@ impl Checker for Program {
         calls: &[Call],
         limits: &Options,
     ) -> std::result::Result<(Verdict, Vec<ViolatedRule>), BadCall> {
-        let Some(launch) = &self.launch else {
-            return Ok((Verdict::Unknown(NOT_STARTED.to_owned()), Vec::new()));
-        };
-        let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = session.get_or_insert_with(|| Session::start(launch));
-        let running = running.as_mut().map_err(|error| error.clone())?;
-        self.described_reads.get_or_init(|| running.reads().clone());
-        let verdict = running.check(calls, limits);
-        let rules = std::mem::take(&mut running.violated);
-        // A rule about the whole history may rely on the final operations, as one about a drained queue does.
-        let is_premature = !self.is_sequential && self.awaits_final.load(Ordering::Relaxed);
-        let verdict = verdict.map(|verdict| match verdict {
-            Verdict::Invalid(found) if is_premature => Verdict::Unknown(format!(
-                "{}, but `final()` did not finish at every node; if it only needs more time, lower --rate",
-                found.reason
-            )),
-            verdict => verdict,
-        });
-        // A run reports the first error of its model. `check` continues with its next file.
-        let verdict =
-            verdict.inspect_err(|error| *session = launch.is_of_run().then(|| Err(error.clone())))?;
-        Ok((verdict, rules))
+        let finals = self.finals.progress().clone();
+        let checked = self.with_session(|session| session.check(calls, &finals, limits))?;
+        Ok(checked.unwrap_or_else(|| (Verdict::Unknown(NOT_STARTED.to_owned()), Vec::new())))
     }
 }

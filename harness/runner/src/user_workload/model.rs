@@ -4,21 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
-use splitbrain_check::custom::describe;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
 use splitbrain_reports::results::ViolatedRule;
 
-use super::json::{Event, Op, text};
+use super::finals::Progress;
+use super::json::{Op, text};
 use super::process::{Launch, NoResponse, Process};
+use super::rules::{self, Checked};
 use super::search::{Restart, Search, Transitions};
-use crate::output;
-use crate::workload::checker::{Verdict, Violation};
+use crate::workload::checker::Verdict;
 
-/// How many operations the finding of a rule quotes.
-const RULE_OPERATIONS_MAX: usize = 6;
+/// The name of the sequential model among the rules of a workload that has both.
+const MODEL_RULE: &str = "step";
 
 /// The program is restarted between two searches once it holds about this much memory in states.
 const RETAINED_BYTES_MAX: usize = 256 << 20;
@@ -52,8 +52,6 @@ pub(super) struct Session {
     transitions: Transitions,
     /// Whether a request timed out, so that the program must be started again.
     is_interrupted: bool,
-    /// The rules that the last history violated.
-    pub(super) violated: Vec<ViolatedRule>,
 }
 
 /// An error of the model that concerns no particular call.
@@ -63,6 +61,12 @@ pub(super) fn model_error(why: String) -> BadCall {
         event: u64::MAX,
         why,
     }
+}
+
+fn deadline(limits: &Options) -> Option<Instant> {
+    limits
+        .time_limit
+        .and_then(|limit| Instant::now().checked_add(limit))
 }
 
 impl Session {
@@ -78,7 +82,6 @@ impl Session {
             process: Process::start(&seeded).map_err(model_error)?,
             transitions: Transitions::default(),
             is_interrupted: false,
-            violated: Vec::new(),
         })
     }
 
@@ -87,16 +90,89 @@ impl Session {
         &self.process.description.reads
     }
 
-    pub(super) fn check(&mut self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall> {
+    /// Checks the rules and the model. The verdict is the first violation, or else the first reason why one is undecided.
+    pub(super) fn check(
+        &mut self,
+        calls: &[Call],
+        finals: &Progress,
+        limits: &Options,
+    ) -> Result<(Verdict, Vec<ViolatedRule>), BadCall> {
+        let deadline = deadline(limits);
+        let description = self.process.description.clone();
+        let mut checked: Vec<Checked> = match rules::check(self.running()?, calls, finals, deadline) {
+            Ok(checked) => checked,
+            Err(stop) => vec![(self.undecided(stop)?, None)],
+        };
+        if description.sequential {
+            self.running()?;
+            let verdict = self
+                .check_parts(calls, limits, deadline)
+                .or_else(|stop| self.undecided(stop))?;
+            let rule = match &verdict {
+                Verdict::Invalid(found) if description.has_check || description.has_eventually => {
+                    let shown = Vec::from_iter(
+                        found
+                            .calls
+                            .iter()
+                            .chain([&found.culprit])
+                            .map(|at| &calls[*at as usize]),
+                    );
+                    Some(ViolatedRule {
+                        name: MODEL_RULE.to_owned(),
+                        reason: found.reason.clone(),
+                        time_ns: rules::end_ns(&calls[found.culprit as usize]),
+                        operations: rules::quoted(&shown),
+                        hides_no_rule: true,
+                    })
+                }
+                _ => None,
+            };
+            checked.insert(0, (verdict, rule));
+        }
+        let is_complete = checked.iter().all(|(verdict, rule)| {
+            !matches!(verdict, Verdict::Unknown(_)) && rule.as_ref().is_none_or(|it| it.hides_no_rule)
+        });
+        let (verdicts, rules): (Vec<Verdict>, Vec<_>) = checked.into_iter().unzip();
+        let rank = |verdict: &Verdict| {
+            (
+                !matches!(verdict, Verdict::Invalid(_)),
+                *verdict == Verdict::Valid,
+            )
+        };
+        let rules = rules.into_iter().flatten().map(|rule| ViolatedRule {
+            hides_no_rule: is_complete,
+            ..rule
+        });
+        Ok((
+            verdicts.into_iter().min_by_key(rank).unwrap_or(Verdict::Valid),
+            rules.collect(),
+        ))
+    }
+
+    /// Whether a rule that must eventually hold does not hold yet. An error is left to the final check.
+    pub(super) fn is_lagging(&mut self, calls: &[Call], limits: &Options) -> bool {
+        let Ok(process) = self.running() else { return false };
+        match rules::violations(
+            process,
+            rules::EVENTUALLY,
+            &Vec::from_iter(calls),
+            deadline(limits),
+        ) {
+            Ok(violations) => !violations.is_empty(),
+            Err(stop) => self.undecided(stop).is_ok(),
+        }
+    }
+
+    /// The program, which is started again if it was interrupted.
+    fn running(&mut self) -> Result<&mut Process, BadCall> {
         if self.is_interrupted {
             *self = Self::start(&self.launch)?;
         }
-        let deadline = (limits.time_limit).and_then(|limit| Instant::now().checked_add(limit));
-        let checked = match self.process.description.sequential {
-            true => self.check_parts(calls, limits, deadline),
-            false => self.check_whole(calls, deadline),
-        };
-        checked.or_else(|stop| match stop {
+        Ok(&mut self.process)
+    }
+
+    fn undecided(&mut self, stop: Stop) -> Result<Verdict, BadCall> {
+        match stop {
             Stop::Error(error) => Err(error),
             Stop::Timeout(why) => {
                 self.is_interrupted = true;
@@ -119,7 +195,7 @@ impl Session {
                 self.process
                     .error("it keeps restarting the search; send `restart` at most three times"),
             )),
-        })
+        }
     }
 
     fn check_parts(
@@ -204,65 +280,5 @@ impl Session {
             parts.entry(key).or_default().push(index);
         }
         Ok(parts.into_values().collect())
-    }
-
-    /// Checks the history with the program's own function.
-    fn check_whole(&mut self, calls: &[Call], deadline: Option<Instant>) -> Result<Verdict, Stop> {
-        #[derive(Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Checked {
-            violation: Option<Found>,
-            #[serde(default)]
-            violations: Vec<Found>,
-        }
-        #[derive(Deserialize)]
-        struct Found {
-            rule: Option<String>,
-            reason: String,
-            ops: Vec<u32>,
-        }
-        let history = text(&Vec::from_iter(calls.iter().map(Event::new)));
-        let checked: Checked =
-            self.process
-                .ask_until("check", &format!(",\"history\":{history}"), deadline)?;
-        let (mut verdict, hides_no_rule) = (Verdict::Valid, checked.violation.is_none());
-        for Found { rule, reason, ops } in checked.violation.into_iter().chain(checked.violations) {
-            let shown: Option<Vec<&Call>> = ops.iter().map(|op| calls.get(*op as usize)).collect();
-            let times = shown
-                .iter()
-                .flatten()
-                .map(|call| call.completed_ns.unwrap_or(call.invoked_ns));
-            let Some((&culprit, time_ns)) = ops.last().zip(times.max()) else {
-                let problem = "a violation must list operations of the history";
-                return Err(Stop::Error(model_error(self.process.error(problem))));
-            };
-            let described =
-                |call: &&Call| output::shortened(&format!("process {}: {}", call.process, describe(call)));
-            let shown = shown.unwrap_or_default();
-            let operations = shown[shown.len().saturating_sub(RULE_OPERATIONS_MAX)..]
-                .iter()
-                .map(described)
-                .collect();
-            let name = rule.unwrap_or_else(|| output::normalized(&reason));
-            if verdict == Verdict::Valid {
-                let (kind, reason) = ("violation", reason.clone());
-                verdict = Verdict::Invalid(Violation {
-                    kind,
-                    reason,
-                    culprit,
-                    calls: ops,
-                });
-            }
-            if self.violated.iter().all(|it| it.name != name) {
-                self.violated.push(ViolatedRule {
-                    name,
-                    reason,
-                    time_ns,
-                    operations,
-                    hides_no_rule,
-                });
-            }
-        }
-        Ok(verdict)
     }
 }

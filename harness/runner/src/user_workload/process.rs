@@ -48,10 +48,19 @@ impl Launch {
 pub(super) struct Description {
     pub(super) reads: BTreeSet<String>,
     pub(super) sequential: bool,
+    /// Whether it responds to `check` although it is sequential, and to `eventually`.
+    pub(super) has_check: bool,
+    pub(super) has_eventually: bool,
     pub(super) partitioned: bool,
     pub(super) runnable: bool,
     pub(super) has_final: bool,
     pub(super) stepwise_final: bool,
+}
+
+impl Description {
+    pub(super) fn responds_to_check(&self) -> bool {
+        self.has_check || !(self.sequential || self.has_eventually)
+    }
 }
 
 /// Why there is no response. Each has a message.

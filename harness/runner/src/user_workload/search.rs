@@ -273,6 +273,11 @@ impl<'a> Search<'a> {
         })
     }
 
+    /// The first call of an operation.
+    pub(super) fn first_call(&self, op: u32) -> &Call {
+        self.calls[self.about[&op].0].1
+    }
+
     /// A state as the model displays it.
     pub(super) fn display(&self, state: u32) -> String {
         let text = Arc::clone(&self.program.borrow().1.states.texts[state as usize]);

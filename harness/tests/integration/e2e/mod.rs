@@ -1,5 +1,6 @@
 //! Tests that run real processes in namespaces. They mostly wait, so `scripts/test` runs several per core.
 
+mod application_rules;
 mod bisect;
 mod bug_reports;
 mod campaign;

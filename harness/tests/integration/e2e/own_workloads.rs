@@ -399,7 +399,7 @@ fn final_operations_receive_their_results() {
     let stalled = "def final(): return [('hang', None), ('take', None)]\n\
         class Client(Client):\n    def invoke(self, op): return 1 / 0 if op.f == 'hang' else super().invoke(op)";
     workspace.write("jobs.py", &format!("LOSES = False{DRAINED_QUEUE}{stalled}"));
-    workspace.expect("run system.toml --time-limit 2s --seed 1", 3);
+    workspace.expect("run system.toml --time-limit 2s --recovery-time 2s --seed 1", 3);
     let results = serde_json::to_string(&workspace.results()).unwrap();
     assert!(results.contains("`final()` did not finish"), "{results}");
     workspace.expect("check --model jobs.py store/latest", 3);
