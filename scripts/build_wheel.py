@@ -1,4 +1,4 @@
-"""Builds the Python package: the helper, `run()` for pytest, and the program itself.
+"""Builds the Python package: the helper, `run()` and `Recorder` for pytest, and the program itself.
 
     python3 scripts/build_wheel.py PROGRAM VERSION DIRECTORY
 """
@@ -18,6 +18,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 EXPORTS = """
 
+from splitbrain.checking import ModelError as ModelError
+from splitbrain.checking import Report as Report
+from splitbrain.history import Recorder as Recorder
 from splitbrain.testing import Run as Run
 from splitbrain.testing import RunFailed as RunFailed
 from splitbrain.testing import binary as binary
@@ -60,7 +63,8 @@ def build(program: bytes, version: str, directory: Path) -> Path:
     script, info = f"{name}.data/scripts/splitbrain", f"{name}.dist-info"
     files = {
         "splitbrain/__init__.py": (ROOT / "targets/systems/starters/splitbrain.py").read_bytes() + EXPORTS.encode(),
-        "splitbrain/testing.py": (ROOT / "deploy/python/testing.py").read_bytes(),
+        "splitbrain/_host.py": (ROOT / "targets/systems/starters/workload_host.py").read_bytes(),
+        **{f"splitbrain/{path.name}": path.read_bytes() for path in sorted(ROOT.glob("deploy/python/*.py"))},
         "splitbrain/py.typed": b"",
         script: program,
         **{f"{info}/licenses/{path.name}": path.read_bytes() for path in sorted(ROOT.glob("LICENSE-*"))},

@@ -72,6 +72,20 @@ def test_local_reads():
 }
 
 #[test]
+#[ignore = "needs python3 and PyPI; run make test-systems"]
+fn the_installed_wheel_checks_a_recorded_history() {
+    let workspace = Workspace::new();
+    workspace.write("wrapper", "#!/bin/sh\nexec \"$BINARY\" \"$@\"\n");
+    let script = r#"
+        python3 "$REPOSITORY/scripts/build_wheel.py" wrapper 1.0 .
+        python3 -m venv venv
+        venv/bin/pip install --quiet pytest ./splitbrain-1.0-*.whl
+        cp "$REPOSITORY/harness/tests/programs/test_library.py" .
+        venv/bin/pytest test_library.py"#;
+    assert_contains(&shell(&workspace, script), &["6 passed"]);
+}
+
+#[test]
 #[ignore = "needs actionlint; run make test-systems"]
 fn the_github_workflows_are_valid() {
     shell(

@@ -1,0 +1,121 @@
+"""Checks a history with `splitbrain check`, against a model that stays in this process."""
+
+from __future__ import annotations
+
+import os
+import selectors
+import shlex
+import socket
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Literal
+
+from splitbrain import _host
+from splitbrain.testing import _arguments, binary
+
+Verdict = Literal["valid", "invalid", "unknown"]
+VERDICTS: dict[int, Verdict] = {0: "valid", 1: "invalid", 3: "unknown"}
+
+# Splitbrain starts this as the model. It only hands its connection over to the test.
+_RELAY = "import socket, sys; socket.send_fds(socket.socket(fileno=int(sys.argv[1])), [b'.'], [0])"
+
+
+class ModelError(Exception):
+    """The model raised an exception, or does not follow its interface. There is no verdict."""
+
+
+@dataclass(frozen=True)
+class Report:
+    """The result of a check. It converts to the text that `splitbrain check` prints."""
+
+    verdict: Verdict
+    text: str
+    _input: tuple[str, object, Mapping[str, object]] = field(repr=False)
+
+    def __str__(self) -> str:
+        return self.text
+
+    def assert_valid(self) -> None:
+        """Fails a test with the counterexample, or with the reason why the verdict is unknown."""
+        __tracebackhide__ = True
+        if self.verdict != "valid":
+            raise AssertionError(self.text)
+
+    def write_html(self, path: str | os.PathLike[str]) -> None:
+        """Writes a self-contained page with the history and its counterexample."""
+        events, model, options = self._input
+        check_events(events, model, {**options, "html": os.path.abspath(path)})
+
+
+def check_events(events: str, model: object, options: Mapping[str, object]) -> Report:
+    """Checks the JSON lines of a history."""
+    __tracebackhide__ = True
+    if not events:
+        return Report("unknown", "unknown: no operation was recorded, so nothing was checked", (events, model, options))
+    ours, theirs = socket.socketpair()
+    with ours, theirs, tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile() as output:
+        relay = shlex.join([sys.executable, "-I", "-S", "-c", _RELAY, str(theirs.fileno())])
+        Path(directory, "model").write_text(f"#!/bin/sh\nexec {relay}\n")
+        Path(directory, "model").chmod(0o700)
+        Path(directory, "history").write_text(events)
+        command = [str(binary()), "check", "--model=./model", "--format=elle-json", "history"]
+        for name, value in options.items():
+            command += _arguments("--" + name.replace("_", "-"), value)
+        with subprocess.Popen(command, cwd=directory, stdout=output, stderr=output, pass_fds=[theirs.fileno()]) as process:
+            theirs.close()
+            try:
+                _serve(ours, model)
+            except BaseException:
+                process.kill()
+                raise
+        output.seek(0)
+        text = output.read().decode().strip()
+    if process.returncode not in VERDICTS:
+        raise ModelError(text)
+    return Report(VERDICTS[process.returncode], text, (events, model, options))
+
+
+def _serve(relays: socket.socket, model: object) -> None:
+    """Responds to each connection that a relay hands over, until Splitbrain has exited. It may start one before it ends another."""
+    with selectors.DefaultSelector() as selector:
+        selector.register(relays, selectors.EVENT_READ)
+        try:
+            while True:
+                for key, _ in selector.select():
+                    if key.data is not None:
+                        if not key.data.respond():
+                            selector.unregister(key.fileobj).data.close()
+                        continue
+                    _, descriptors, _, _ = socket.recv_fds(relays, 1, 1)
+                    if not descriptors:
+                        return
+                    selector.register(descriptors[0], selectors.EVENT_READ, _Connection(descriptors[0], model))
+        finally:
+            for key in selector.get_map().values():
+                if key.data is not None:
+                    key.data.close()
+
+
+class _Connection:
+    def __init__(self, descriptor: int, model: object) -> None:
+        self.socket = socket.socket(fileno=descriptor)
+        self.requests = self.socket.makefile("rb")
+        self.model = _host.Model(model)
+
+    def respond(self) -> bool:
+        """Responds to one request, and returns whether there was one."""
+        try:
+            line = self.requests.readline()
+            if line.endswith(b"\n"):
+                self.socket.sendall(_host.respond(lambda: self.model, line, Exception))
+        except ConnectionError:
+            return False
+        return line.endswith(b"\n")
+
+    def close(self) -> None:
+        self.requests.close()
+        self.socket.close()

@@ -1,0 +1,94 @@
+"""Records the operations of threads or tasks in a test, and checks them against a model."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from splitbrain import Rejected
+from splitbrain._host import to_json
+from splitbrain.checking import Report, check_events
+
+Result = TypeVar("Result")
+
+
+@dataclass
+class Pending:
+    """An operation in progress. Set its `result` before its block ends."""
+
+    result: Any = None
+
+
+class Recorder:
+    """A history that any number of threads and asyncio tasks share. Values and results must be JSON values."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._events: list[str] = []
+        self._origin_ns, self._last_ns = time.monotonic_ns(), 0
+        self._numbers = itertools.count()
+        # The process of each thread or task that has no operation in progress.
+        self._idle: dict[object, int] = {}
+
+    def record(self, f: str, value: Any, perform: Callable[[], Result]) -> Result:
+        """Records the operation `f` with its argument, calls `perform`, and records and returns its result."""
+        with self.begin(f, value) as pending:
+            result = pending.result = perform()
+        return result
+
+    @contextmanager
+    def begin(self, f: str, value: Any = None) -> Iterator[Pending]:
+        """Records the operation of a `with` block, which may await. Exceptions propagate.
+
+        `Rejected` means that the operation had no effect. After any other exception, it may still take effect.
+        """
+        caller, argument, pending = _caller(), _encode(value), Pending()
+        with self._lock:
+            process = self._idle.pop(caller) if caller in self._idle else next(self._numbers)
+        self._append(process, "invoke", f, argument)
+        try:
+            yield pending
+        except Rejected:
+            self._append(process, "fail", f, argument)
+            self._idle[caller] = process
+            raise
+        except BaseException:
+            self._append(process, "info", f, argument)
+            raise
+        self._append(process, "ok", f, _encode(pending.result))
+        self._idle[caller] = process
+
+    def check(self, model: object, **options: object) -> Report:
+        """Checks the history against a module or an object with the definitions of docs/reference/python.md.
+
+        Each keyword is an option of `splitbrain check`, such as `check_time_limit="10s"`. A model that raises an
+        exception causes a `ModelError`.
+        """
+        __tracebackhide__ = True
+        with self._lock:
+            events = "".join(self._events)
+        return check_events(events, model, options)
+
+    def _append(self, process: int, kind: str, f: str, value: str) -> None:
+        with self._lock:
+            self._last_ns = max(time.monotonic_ns() - self._origin_ns, self._last_ns + 1)
+            head = f'"time": {self._last_ns}, "process": {process}, "type": "{kind}", "f": {json.dumps(f)}'
+            self._events.append(f'{{{head}, "value": {value}}}\n')
+
+
+def _encode(value: Any) -> str:
+    return json.dumps(value, default=to_json, allow_nan=False)
+
+
+def _caller() -> object:
+    try:
+        return asyncio.current_task() or threading.current_thread()
+    except RuntimeError:
+        return threading.current_thread()

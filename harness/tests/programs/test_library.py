@@ -1,0 +1,70 @@
+"""Tests of the recorder of the Python package. They run with pytest against an installed wheel."""
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+import splitbrain
+
+
+class Counter:
+    READS = ("get",)
+
+    def initial(self):
+        return 0
+
+    def step(self, count, op):
+        return (count, count) if op.f == "get" else (count + op.value, count + op.value)
+
+
+def test_a_lost_update_fails_with_its_counterexample(tmp_path):
+    recorder, both_have_read = splitbrain.Recorder(), threading.Barrier(2)
+
+    def racy_add():
+        both_have_read.wait()
+        return 5
+
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(lambda _: recorder.record("add", 5, racy_add), range(2)))
+    report = recorder.check(Counter())
+    with pytest.raises(AssertionError, match=r"(?s)no linearization explains.*add 5 -> 5"):
+        report.assert_valid()
+    report.write_html(tmp_path / "report.html")
+    assert "no linearization explains" in (tmp_path / "report.html").read_text().lower()
+
+
+def test_tasks_share_a_recorder():
+    recorder, counts = splitbrain.Recorder(), [0]
+
+    async def add():
+        with recorder.begin("add", 2) as pending:
+            await asyncio.sleep(0)
+            counts[0] += 2
+            pending.result = counts[0]
+
+    async def main():
+        await asyncio.gather(*(add() for _ in range(8)))
+
+    asyncio.run(main())
+    recorder.check(Counter()).assert_valid()
+
+
+@pytest.mark.parametrize(("error", "verdict"), [(TimeoutError, "valid"), (splitbrain.Rejected, "invalid")])
+def test_only_a_rejected_operation_had_no_effect(error, verdict):
+    recorder = splitbrain.Recorder()
+    with pytest.raises(error), recorder.begin("add", 3):
+        raise error
+    recorder.record("get", None, lambda: 3)
+    assert recorder.check(Counter()).verdict == verdict
+
+
+def test_a_model_that_raises_gives_no_verdict():
+    recorder = splitbrain.Recorder()
+    recorder.record("add", "text", lambda: 1)
+    with pytest.raises(splitbrain.ModelError, match="TypeError"):
+        recorder.check(Counter())
+
+
+def test_an_empty_history_does_not_pass():
+    assert splitbrain.Recorder().check(Counter()).verdict == "unknown"
