@@ -94,6 +94,21 @@ mod exclusive {
         );
     }
 
+    #[test]
+    #[ignore = "needs PostgreSQL; run make test-systems"]
+    fn postgresql_allows_phantoms_and_predicate_write_skew_below_serializable() {
+        for (mode, claim, code, expected) in [
+            ("read-committed", "snapshot-isolation", 1, "phantom"),
+            ("repeatable-read", "serializable", 1, "G2"),
+            ("serializable", "serializable", 0, "pass"),
+        ] {
+            let run = format!(
+                "run postgresql --workload predicate --read-mode {mode} --consistency {claim} --rate 2000 --time-limit 5s"
+            );
+            assert_contains(&Workspace::new().expect(&run, code), &[expected]);
+        }
+    }
+
     /// The other systems of the catalog never use an installed server.
     #[test]
     #[ignore = "needs root, Debian and conda-forge; run make test-systems"]

@@ -117,11 +117,17 @@ impl OpGenerator for Rows {
     fn next(&mut self, _thread: Thread, reader: bool) -> Op {
         let own_max = self.mix.reader_steps.filter(|_| reader);
         let count = 1 + self.random.below(own_max.map_or(STEPS_MAX, |it| it.get().into()));
-        transaction((0..count).map(|_| self.step(reader)).collect())
+        let mut op = transaction((0..count).map(|_| self.step(reader)).collect());
+        op.value = as_recorded(&op.value);
+        op
     }
 
     fn complete(&mut self, _thread: Thread, op: &Op, response: &Map<String, Value>) -> Result<Value, String> {
-        let requested = items(&op.value);
+        let requested = op
+            .request
+            .as_ref()
+            .map(|it| items(&it["txn"]))
+            .unwrap_or_default();
         let is_row = |row: &Value| matches!(items(row), [key, value] if key.is_i64() && value.is_i64());
         let fits = |(requested, step): (&Value, &Value)| match items(step) {
             [f, predicate, Value::Array(rows)] if f == "rp" => {
@@ -149,7 +155,7 @@ impl OpGenerator for Rows {
                 }
             }
         }
-        Ok(steps.clone())
+        Ok(as_recorded(steps))
     }
 
     fn unread(&self) -> Option<String> {
@@ -162,6 +168,15 @@ impl OpGenerator for Rows {
             .is_none()
             .then(|| transaction(self.ranges.iter().map(|range| range.select()).collect()))
     }
+}
+
+/// The steps for the history. Our updates always take effect, whereas an `update` of a history may have matched no row.
+fn as_recorded(steps: &Value) -> Value {
+    let step = |step: &Value| match items(step) {
+        [f, key, value] if f == "update" => json!(["w", key, value]),
+        _ => step.clone(),
+    };
+    items(steps).iter().map(step).collect()
 }
 
 fn items(value: &Value) -> &[Value] {
