@@ -180,6 +180,14 @@ fn by_built_in(
     if matches!(report.verdict, Verdict::Valid) && needs_session_order(read, model) {
         return isolation::check(read, calls, file, model, Level::STRICT, claim, options);
     }
+    // A cycle explains more than a long prefix of the history.
+    if let (Verdict::Invalid(found), Some(strict)) = (&report.verdict, &strict)
+        && !found.minimal
+        && let Some(mut outcome) = strict.broken(calls)
+    {
+        note_initial_value(&mut outcome, calls, model, options);
+        return Ok(outcome);
+    }
     let mut outcome = of_calls(calls, &report.verdict, report.objects);
     if let (Verdict::Unknown(UnknownReason::LimitExceeded(_)), Some(strict)) = (&report.verdict, &strict) {
         outcome = strict.broken(calls).unwrap_or(outcome);

@@ -191,7 +191,7 @@ pub(crate) fn outcome_of(
     let anomaly = report.anomalies.first();
     let (verdict, reason) = match report.verdict(level) {
         Some(ClaimVerdict::Valid) => (ClaimVerdict::Valid, held_despite(txns, &allowed)),
-        Some(ClaimVerdict::Invalid) => (ClaimVerdict::Invalid, anomaly.map_or_else(String::new, in_words)),
+        Some(ClaimVerdict::Invalid) => (ClaimVerdict::Invalid, violation(&report.anomalies)),
         _ => {
             let whys = [&report.limit, &report.unclear].into_iter().flatten();
             let whys: Vec<&str> = whys.map(String::as_str).collect();
@@ -264,16 +264,32 @@ pub(crate) fn held(txns: usize, groups: usize, warning: Option<&str>) -> Outcome
     }
 }
 
+/// The first anomaly with its explanation, and the names of the others.
+fn violation(anomalies: &[Anomaly]) -> String {
+    match anomalies {
+        [] => String::new(),
+        [only] => in_words(only),
+        [first, others @ ..] => {
+            let others = Vec::from_iter(others.iter().map(named)).join(", ");
+            format!("{}. Other anomalies: {others}", in_words(first))
+        }
+    }
+}
+
+fn named(anomaly: &Anomaly) -> String {
+    match anomaly.known_as() {
+        Some(name) => format!("{anomaly} ({name})"),
+        None => anomaly.to_string(),
+    }
+}
+
 /// An anomaly with the reason for each step.
 fn in_words(anomaly: &Anomaly) -> String {
     let cycle = anomaly
         .cycle
         .as_ref()
         .map_or_else(String::new, |cycle| format!(", {cycle}"));
-    let known_as = anomaly
-        .known_as()
-        .map_or_else(String::new, |name| format!(" ({name})"));
-    format!("{anomaly}{known_as}{cycle}: {}", anomaly.steps.join("; "))
+    format!("{}{cycle}: {}", named(anomaly), anomaly.steps.join("; "))
 }
 
 /// A counterexample of the calls at these places.

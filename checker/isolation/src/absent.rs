@@ -96,12 +96,7 @@ pub(crate) fn observe(
                 (Some(only), None) => only,
                 (Some(_), Some(_)) => NOTHING,
                 (None, _) => {
-                    observed.note(AnomalyKind::PredicateReadMiss, &[txn], || {
-                        format!(
-                            "T1 did not find {name} by {}, although every version of it matches",
-                            shown(&selection.text)
-                        )
-                    });
+                    note_miss(txns, selection, *key, observed);
                     continue;
                 }
             };
@@ -124,6 +119,35 @@ pub(crate) fn observe(
     Ok(())
 }
 
+/// Reports a row that a predicate read omitted, although each of its versions matches.
+fn note_miss(txns: &Txns<'_>, selection: &Selection, key: u32, observed: &mut Observed) {
+    let is_known = observed
+        .anomalies
+        .0
+        .iter()
+        .any(|it| it.kind == AnomalyKind::PredicateReadMiss);
+    let explains = |write: &&crate::txns::Write<'_>| {
+        write.key == key && write.txn != selection.txn && !selection.predicate.matches(write.value)
+    };
+    let dirty = (!is_known).then(|| txns.writes.iter().find(explains)).flatten();
+    let calls = Vec::from_iter([selection.txn].into_iter().chain(dirty.map(|write| write.txn)));
+    observed.note(AnomalyKind::PredicateReadMiss, &calls, || {
+        let (name, text) = (txns.keys[key as usize], shown(&selection.text));
+        let dirty = dirty.map(|write| {
+            let why = if txns.outcome(write.txn) == Outcome::Fail {
+                "aborted"
+            } else {
+                "overwrote it"
+            };
+            format!("; T2 wrote {}, which does not, but {why}", shown(write.value))
+        });
+        format!(
+            "T1 did not find row {name} by {text}, although every committed version of it matches{}",
+            dirty.unwrap_or_default()
+        )
+    });
+}
+
 /// Compares the result of a predicate read with its predicate, and with the earlier writes of its transaction.
 fn check_result(txns: &Txns<'_>, selection: &Selection, observed: &mut Observed) {
     let Selection {
@@ -131,12 +155,18 @@ fn check_result(txns: &Txns<'_>, selection: &Selection, observed: &mut Observed)
         predicate,
         text,
         rows,
+        repeated,
         writes_before,
     } = selection;
+    if let Some(key) = repeated {
+        observed.note(AnomalyKind::Internal, &[*txn], || {
+            format!("T1 found row {key} twice by {}", shown(text))
+        });
+    }
     for (key, value) in rows.iter().filter(|(_, value)| !predicate.matches(value)) {
         observed.note(AnomalyKind::GarbageRead, &[*txn], || {
             format!(
-                "T1 found {key} with the value {} by {}, which does not match it",
+                "T1 found row {key} with the value {} by {}, which does not match it",
                 shown(value),
                 shown(text)
             )
@@ -146,12 +176,14 @@ fn check_result(txns: &Txns<'_>, selection: &Selection, observed: &mut Observed)
     for (at, write) in own.iter().enumerate() {
         let key = txns.keys[write.key as usize];
         if predicate.matches(write.value)
+            && !txns.is_list[write.key as usize]
+            && !txns.members.contains_key(&write.key)
             && !rows.contains_key(key)
             && own[at + 1..].iter().all(|it| it.key != write.key)
         {
             observed.suspect(AnomalyKind::Internal, &[*txn], &|| {
                 format!(
-                    "T1 did not find {key} by {}, though it had written {} to it itself",
+                    "T1 did not find row {key} by {}, though it had written {} to it itself",
                     shown(text),
                     shown(write.value)
                 )

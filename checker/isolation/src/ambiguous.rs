@@ -4,6 +4,7 @@
 //! assignment. For the strong levels, [`crate::schedule`] searches for one. For the others, a likely assignment is tried,
 //! and all others if they are few.
 
+use rustc_hash::FxHashMap;
 use splitbrain_checker::ClaimVerdict;
 
 use crate::anomaly::{Anomaly, AnomalyKind};
@@ -12,7 +13,7 @@ use crate::cycles::{forbidden, level_graph};
 use crate::facts::Facts;
 use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
-use crate::naming::minimized;
+use crate::naming::{CHAIN, minimized};
 use crate::observed::{INITIAL, Observed};
 use crate::report::Report;
 use crate::schedule::{self, Schedule};
@@ -20,6 +21,9 @@ use crate::txns::Txns;
 
 /// All assignments are tried if their number times that of the transactions is at most this.
 const WORK_MAX: usize = 1 << 16;
+
+/// A violation is named after its weakest level if it has at most this many assignments.
+const NAMED_MAX: usize = 64;
 
 /// Decides levels for facts in which every read has a version.
 type Check<'a> = &'a dyn Fn(&Facts, &[Level]) -> Report;
@@ -55,6 +59,11 @@ pub(crate) fn resolve(
             true => Some(INITIAL),
             false => choice.likeliest().next(),
         },
+    );
+    // The oldest version adds the fewest constraints, if only the flow of data counts.
+    resolver.try_assignment(
+        |level| level.isolation == Isolation::ReadCommitted,
+        |choice| choice.oldest(),
     );
     resolver.by_schedules();
     resolver.try_assignment(
@@ -171,33 +180,21 @@ impl Resolver<'_, '_> {
     }
 
     fn try_all_assignments(&mut self) {
-        let work = |work: usize, choice: &Choice| {
-            Some(work * choice.likeliest().take(WORK_MAX).count()).filter(|it| *it <= WORK_MAX)
-        };
-        if self
-            .choices
-            .all
-            .iter()
-            .try_fold(self.txns.outcomes.len(), work)
-            .is_none()
-        {
+        let all = Vec::from_iter(&self.choices.all);
+        let Some(assignments) = assignments(&all, WORK_MAX / self.txns.outcomes.len().max(1)) else {
             return;
-        }
-        let counts = Vec::from_iter(self.choices.all.iter().map(|it| it.likeliest().count()));
-        let (mut chosen, mut violated) = (vec![0; counts.len()], self.open.clone());
-        while !self.open.is_empty() {
-            let by_this =
-                self.try_assignment(|_| true, |choice| choice.likeliest().nth(chosen[choice.index]));
+        };
+        let mut violated = self.open.clone();
+        for chosen in assignments {
+            let by_this = self.try_assignment(|_| true, |choice| chosen.get(&choice.index).copied());
             violated.retain(|level| by_this.contains(level));
-            let Some(next) = (0..counts.len()).find(|at| chosen[*at] + 1 < counts[*at]) else {
-                self.decide(|level| violated.contains(&level), ClaimVerdict::Invalid);
-                self.violated
-                    .extend(violated.into_iter().map(|level| (level, None)));
+            if self.open.is_empty() {
                 return;
-            };
-            chosen[..next].fill(0);
-            chosen[next] += 1;
+            }
         }
+        self.decide(|level| violated.contains(&level), ClaimVerdict::Invalid);
+        self.violated
+            .extend(violated.into_iter().map(|level| (level, None)));
     }
 
     /// Explains the weakest violated levels.
@@ -212,18 +209,60 @@ impl Resolver<'_, '_> {
         self.report.anomalies.dedup_by_key(|it| (it.order, it.kind));
     }
 
-    /// An anomaly whose example is the likeliest assignment.
+    /// An anomaly that every assignment has at least, with the example of a mild one.
     fn anomaly(&mut self, level: Level, core: Option<Vec<u32>>) -> Anomaly {
         let core = core.map(|calls| self.minimized(&calls, level));
-        let is_in_core = |choice: &Choice| core.as_ref().is_none_or(|calls| choice.is_within(calls));
-        let facts = self.facts(|choice| choice.likeliest().next().filter(|_| is_in_core(choice)));
-        let facts = facts.only(|txn| {
-            core.as_ref()
-                .is_none_or(|calls| calls.binary_search(&facts.call[txn as usize]).is_ok())
+        let is_in_core = |choice: &&Choice| core.as_ref().is_none_or(|calls| choice.is_within(calls));
+        let choices = Vec::from_iter(self.choices.all.iter().filter(is_in_core));
+        let mut levels = vec![level];
+        let likeliest = || {
+            choices
+                .iter()
+                .filter_map(|it| Some((it.index, it.likeliest().next()?)))
+                .collect()
+        };
+        let assignments = match assignments(&choices, NAMED_MAX) {
+            Some(all) => {
+                levels.extend(
+                    Level::all()
+                        .filter(|it| *it != level && level.implies(*it) && CHAIN.contains(&it.isolation)),
+                );
+                Vec::from_iter(all)
+            }
+            None => vec![likeliest()],
+        };
+        let (mut has_predicates, mut reports) = (false, Vec::new());
+        for chosen in assignments {
+            let facts = self.facts(|choice| chosen.get(&choice.index).copied());
+            let is_kept = |call: &u32| {
+                core.as_ref()
+                    .is_none_or(|calls| calls.binary_search(call).is_ok())
+            };
+            let facts = facts.only(|txn| is_kept(&facts.call[txn as usize]));
+            has_predicates |= facts.has_predicates();
+            reports.push((self.check)(&facts, &levels));
+        }
+        levels.retain(|level| {
+            reports
+                .iter()
+                .all(|it| it.verdict(*level) == Some(ClaimVerdict::Invalid))
         });
-        let has_predicates = facts.has_predicates();
-        let example = (self.check)(&facts, &[level]).anomalies.into_iter().next();
-        let cause = match self.choices.all.iter().any(|it| it.is_absent && is_in_core(it)) {
+        let weakest = Level::weakest(&levels)
+            .into_iter()
+            .min_by_key(|it| (it.order, it.isolation));
+        let level = weakest.unwrap_or(level);
+        let examples = reports.into_iter().flat_map(|report| {
+            let violated = report.levels_with(ClaimVerdict::Invalid).len();
+            report
+                .anomalies
+                .into_iter()
+                .map(move |anomaly| (violated, anomaly))
+        });
+        let example = examples
+            .filter(|(_, anomaly)| anomaly.breaks(level))
+            .min_by_key(|(violated, anomaly)| (*violated, anomaly.steps.len()))
+            .map(|(_, anomaly)| anomaly);
+        let cause = match choices.iter().any(|it| it.is_absent) {
             true => {
                 "some rows that a predicate did not return have several versions, and whichever of those it saw"
             }
@@ -257,4 +296,25 @@ impl Resolver<'_, '_> {
         };
         minimized(core, self.limits, is_violated).call
     }
+}
+
+/// Each assignment of a write to the index of each choice, likeliest first, if there are at most `count_max`.
+fn assignments(
+    choices: &[&Choice],
+    count_max: usize,
+) -> Option<impl Iterator<Item = FxHashMap<usize, u32>> + use<>> {
+    let (mut count, mut options) = (1_usize, Vec::new());
+    for choice in choices {
+        let writes = Vec::from_iter(choice.likeliest().take(count_max + 1));
+        count = Some(count * writes.len()).filter(|count| *count <= count_max)?;
+        options.push((choice.index, writes));
+    }
+    Some((0..count).map(move |mut number| {
+        let digit = |(index, writes): &(usize, Vec<u32>)| {
+            let write = writes[number % writes.len()];
+            number /= writes.len();
+            (*index, write)
+        };
+        options.iter().map(digit).collect()
+    }))
 }

@@ -28,6 +28,15 @@ impl Choice {
         self.candidates.likeliest(self.reader)
     }
 
+    /// The first version that it may have seen.
+    pub(crate) fn oldest(&self) -> Option<u32> {
+        let mut writes = self.candidates.writes.iter().zip(&*self.candidates.writers);
+        let first = writes
+            .find(|(_, writer)| **writer != self.reader)
+            .map(|(write, _)| *write);
+        self.candidates.has_initial.then_some(INITIAL).or(first)
+    }
+
     /// The write of this transaction, or [`INITIAL`].
     pub(crate) fn write_of(&self, writer: Option<u32>) -> u32 {
         let at = writer.and_then(|writer| self.candidates.writers.binary_search(&writer).ok());

@@ -118,6 +118,19 @@ impl<'f> LevelChecker<'f> {
         }
     }
 
+    /// The cycles of a violated level that need no search.
+    pub(crate) fn known_cycles(&self, level: Level) -> Found {
+        if self.limits.check(self.facts.graph_bytes()).is_err() {
+            return Found::Undecided;
+        }
+        Found::Violated(cycles(
+            self.facts,
+            &level_graph(self.facts, &[], level),
+            level,
+            &[],
+        ))
+    }
+
     fn by_schedule(&self, level: Level) -> Result<Found, LimitExceeded> {
         let graph = level_graph(self.facts, &[], level);
         let known = cycles(self.facts, &graph, level, &[]);

@@ -35,11 +35,18 @@ impl Phrases<'_> {
     pub(crate) fn saw(self, txn: u32, seen: Seen, other: u32) -> String {
         let (key, name) = (seen.of.key, self.txns.key(seen.of.key));
         if seen.is_absent {
-            let predicate = self.txns.omitting_predicate(self.call(txn), key);
-            return format!(
-                "did not find {name} by {}",
-                shown(predicate.unwrap_or(&Datum::Nil))
+            let writer = self.facts.writer(seen.of);
+            let predicate = self.txns.omitting_predicate(
+                self.call(txn),
+                key,
+                writer.map(|it| self.call(it)),
+                self.call(other),
             );
+            let (predicate, matches_other) = predicate.unwrap_or((&Datum::Nil, true));
+            return match matches_other || writer == Some(other) {
+                true => format!("did not find row {name} by {}", shown(predicate)),
+                false => format!("evaluated {} on row {name}", shown(predicate)),
+            };
         }
         let mut of_key = self.facts.items(txn).iter().filter(|it| it.of.key == key);
         let earlier = of_key.position(|it| it.of == seen.of).unwrap_or(0);

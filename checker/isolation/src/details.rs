@@ -27,8 +27,15 @@ pub(crate) trait TxnDetails {
     fn version(&self, _call: u32, _key: u32) -> Option<i64> {
         None
     }
-    /// The predicate of a transaction's read that did not return this key, although a version of it matches.
-    fn omitting_predicate(&self, _call: u32, _key: u32) -> Option<&Datum> {
+    /// The predicate of a transaction's read that omitted the version of `key` by `writer`, or the initial one. It prefers one that
+    /// matches the version by `other`, and returns whether it does.
+    fn omitting_predicate(
+        &self,
+        _call: u32,
+        _key: u32,
+        _writer: Option<u32>,
+        _other: u32,
+    ) -> Option<(&Datum, bool)> {
         None
     }
 }
@@ -74,19 +81,29 @@ impl TxnDetails for Txns<'_> {
         self.versions.of_writes.get(&(at as u32)).copied()
     }
 
-    fn omitting_predicate(&self, call: u32, key: u32) -> Option<&Datum> {
-        let may_match = |it: &&Selection| {
-            let values = self
-                .writes
-                .iter()
-                .filter(|write| write.key == key)
-                .map(|write| write.value);
-            values
-                .chain([self.initial(key)])
-                .any(|value| it.predicate.matches(value))
+    fn omitting_predicate(
+        &self,
+        call: u32,
+        key: u32,
+        writer: Option<u32>,
+        other: u32,
+    ) -> Option<(&Datum, bool)> {
+        let seen = writer.and_then(|writer| self.written(writer, key, false));
+        let (seen, later) = (
+            seen.as_deref().unwrap_or(self.initial(key)),
+            self.written(other, key, false),
+        );
+        let omits = |it: &&Selection| {
+            it.txn == call && !it.rows.contains_key(self.keys[key as usize]) && !it.predicate.matches(seen)
         };
-        let of_call = self.selections.iter().filter(|it| it.txn == call);
-        let mut omitting = of_call.filter(|it| !it.rows.contains_key(self.keys[key as usize]));
-        omitting.find(may_match).map(|it| &it.text)
+        let omitting = self.selections.iter().filter(omits);
+        omitting
+            .map(|it| {
+                (
+                    &it.text,
+                    later.as_ref().is_some_and(|later| it.predicate.matches(later)),
+                )
+            })
+            .min_by_key(|(_, matches)| !matches)
     }
 }

@@ -15,7 +15,7 @@ use crate::level::{Isolation, Level, Order};
 use crate::limits::Limits;
 
 /// The guarantees that are defined by the shapes of cycles. None implies a later one.
-const CHAIN: [Isolation; 6] = [
+pub(crate) const CHAIN: [Isolation; 6] = [
     Isolation::ReadCommitted,
     Isolation::CursorStability,
     Isolation::ParallelSnapshotIsolation,

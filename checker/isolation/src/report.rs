@@ -292,7 +292,7 @@ impl<'t> Levels<'t> {
 
     fn decide_each(&mut self, facts: &Facts, requested: &[Level], limits: &Limits) {
         let checker = LevelChecker::new(facts, limits);
-        let is_thorough = requested.len() > 1 && facts.len() <= THOROUGH_MAX;
+        let is_thorough = (requested.len() > 1 || facts.has_predicates()) && facts.len() <= THOROUGH_MAX;
         let is_early = |level: &&Level| level.isolation.is_quick() && facts.len() > SHORT_MAX;
         let (early, late): (Vec<Level>, Vec<Level>) = requested.iter().partition(is_early);
         self.decide_in_turn(&checker, facts, &early, is_thorough, limits);
@@ -322,7 +322,13 @@ impl<'t> Levels<'t> {
             if known.is_some() && !is_reported {
                 continue;
             }
-            match checker.decide(*level) {
+            let found = match known {
+                Some(_) if !facts.is_ordered() && level.isolation.has_schedule() => {
+                    checker.known_cycles(*level)
+                }
+                _ => checker.decide(*level),
+            };
+            match found {
                 Found::Held => self.hold(*level),
                 Found::Undecided => self.mark(*level, ClaimVerdict::Unknown),
                 Found::Refuted(_) if known.is_some() => {}

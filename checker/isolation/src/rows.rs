@@ -22,6 +22,8 @@ pub(crate) struct Selection {
     /// The predicate as it was recorded.
     pub(crate) text: Datum,
     pub(crate) rows: BTreeMap<Datum, Datum>,
+    /// A key that its result has more than once.
+    pub(crate) repeated: Option<Datum>,
     /// The number of its transaction's writes before it.
     pub(crate) writes_before: usize,
 }
@@ -53,6 +55,10 @@ fn named(step: &Datum) -> Option<(&str, &[Datum])> {
 
 fn all_steps(calls: &Calls) -> impl Iterator<Item = (&str, &[Datum])> {
     calls.calls.iter().filter_map(steps).flatten().filter_map(named)
+}
+
+fn omits_steps(call: &Call) -> bool {
+    steps(call).map(<[Datum]>::len) < sequence(&call.argument).map(<[Datum]>::len) && call.key.is_none()
 }
 
 fn is_init(call: &Call) -> bool {
@@ -89,7 +95,8 @@ impl Rows {
             rows: Self::default(),
             has_quoted_keys: all_steps(calls)
                 .any(|(_, rest)| rest.first().and_then(spelled_integer).is_some()),
-            has_updates: all_steps(calls).any(|(name, _)| name == "update"),
+            has_updates: all_steps(calls).any(|(name, _)| name == "update")
+                || calls.calls.iter().any(omits_steps),
         };
         translator.rows.calls.initial.clone_from(&calls.initial);
         for (at, call) in (0..).zip(&calls.calls) {
@@ -120,7 +127,7 @@ impl Translator {
     fn take(&mut self, at: u32, call: &Call) -> Result<(), String> {
         let write = |(key, value): (&Datum, &Datum)| MicroOp::new(MicroOpKind::Write, key, value).datum();
         if is_init(call) {
-            let rows = self.table(&call.argument)?;
+            let rows = BTreeMap::from_iter(self.table(&call.argument)?);
             let is_initial = at == 0 && call.outcome == Outcome::Ok;
             self.push(
                 at,
@@ -144,7 +151,12 @@ impl Translator {
                     if !has_result {
                         continue;
                     }
-                    let rows = self.table(result.first().unwrap_or(&Datum::Nil))?;
+                    let mut rows = self.table(result.first().unwrap_or(&Datum::Nil))?;
+                    rows.sort();
+                    let repeated = rows
+                        .array_windows()
+                        .find(|[one, next]| one.0 == next.0)
+                        .map(|[one, _]| one.0.clone());
                     translated.extend(
                         rows.iter()
                             .map(|(key, value)| MicroOp::new(MicroOpKind::Read, key, value).datum()),
@@ -154,7 +166,8 @@ impl Translator {
                         txn,
                         predicate,
                         text,
-                        rows,
+                        rows: BTreeMap::from_iter(rows),
+                        repeated,
                         writes_before,
                     });
                 }
@@ -196,7 +209,7 @@ impl Translator {
     }
 
     /// Parses the rows of a map, or of a list of pairs.
-    fn table(&self, rows: &Datum) -> Result<BTreeMap<Datum, Datum>, String> {
+    fn table(&self, rows: &Datum) -> Result<Vec<(Datum, Datum)>, String> {
         let key = |key: &Datum| {
             spelled_integer(key)
                 .filter(|_| !self.has_quoted_keys)
@@ -217,9 +230,11 @@ impl Translator {
                 .elements()
                 .and_then(|rows| rows.into_iter().map(pair).collect()),
         };
-        let table = parsed.map(|rows| (rows.len(), BTreeMap::from_iter(rows)));
-        table.filter(|(count, table)| table.len() == *count).map(|(_, table)| table).ok_or_else(|| {
-            format!("{} is not a set of rows; record a map from distinct keys to values, or a list of such pairs", shown(rows))
+        parsed.ok_or_else(|| {
+            format!(
+                "{} is not a set of rows; record a map from keys to values, or a list of such pairs",
+                shown(rows)
+            )
         })
     }
 }

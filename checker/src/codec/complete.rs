@@ -247,6 +247,9 @@ fn same_steps(invoked: &Datum, completed: &Datum) -> Result<(), CallError> {
     let (Some(invoked), Some(completed)) = (invoked.elements(), completed.elements()) else {
         return Ok(());
     };
+    if invoked.len() > completed.len() && omits_only_conditional_steps(&invoked, &completed) {
+        return Ok(());
+    }
     if invoked.len() != completed.len() {
         let steps = |count: usize| format!("{count} {}", if count == 1 { "step" } else { "steps" });
         return Err(CallError::OtherValue {
@@ -276,6 +279,25 @@ fn same_steps(invoked: &Datum, completed: &Datum) -> Result<(), CallError> {
         Some((invoked, completed)) => Err(contradiction(&short(&invoked.to_string()), completed, FIX_TXN)),
         None => Ok(()),
     }
+}
+
+/// Whether a completion lacks only writes that may have matched no row. Jepsen's SQL library omits those.
+fn omits_only_conditional_steps(invoked: &[&Datum], completed: &[&Datum]) -> bool {
+    let mut completed = completed
+        .iter()
+        .map(|step| step.elements().unwrap_or_default())
+        .peekable();
+    let all_fit = invoked.iter().all(|step| {
+        let step = step.elements().unwrap_or_default();
+        match step.first().and_then(|f| f.as_name()) {
+            Some("insert" | "update" | "delete") => {
+                completed.next_if(|next| *next == step);
+                true
+            }
+            _ => completed.next().is_some_and(|next| is_same_step(&step, &next)),
+        }
+    });
+    all_fit && completed.next().is_none()
 }
 
 fn is_same_step(invoked: &[&Datum], completed: &[&Datum]) -> bool {

@@ -14,7 +14,7 @@ struct Step<'a> {
 /// that one of `all` appended. `None` if the call is not a transaction of reads and writes.
 #[must_use]
 pub fn describe_transaction(call: &Call, all: &[&Call]) -> Option<String> {
-    let is_ok = call.outcome == Outcome::Ok;
+    let (own, is_ok) = (steps(call)?, call.outcome == Outcome::Ok);
     let written: Vec<Step<'_>> = all.iter().filter_map(|call| steps(call)).flatten().collect();
     let describe = |step: Step<'_>| {
         let Step { f, key, value } = step;
@@ -30,13 +30,14 @@ pub fn describe_transaction(call: &Call, all: &[&Call]) -> Option<String> {
             "rp" => format!("select {key}"),
             "insert" => format!("insert {key} with {value}"),
             "update" => format!("update {key} to {value}"),
+            "w" | "write" if *value == Datum::Nil => format!("delete {key}"),
             "w" | "write" => format!("write {value} to {key}"),
             "append" | "add" => format!("{f} {value} to {key}"),
             "inc" | "increment" => format!("increment {key} by {value}"),
             _ => return None,
         })
     };
-    let texts: Vec<String> = steps(call)?.into_iter().map(describe).collect::<Option<_>>()?;
+    let texts: Vec<String> = own.into_iter().map(describe).collect::<Option<_>>()?;
     let failed = match call.outcome {
         Outcome::Fail => "failed: ",
         _ => "",

@@ -11,6 +11,7 @@
 mod nogoods;
 mod waits;
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use self::nogoods::{Nogoods, Reasons};
@@ -78,7 +79,10 @@ pub(crate) fn search(
                 .core()
                 .into_iter()
                 .filter_map(|node| graph.txn(node));
-            return Ok(Schedule::Refuted(txns.collect()));
+            let with_writers = txns.flat_map(|txn| search.state.awaited_writers(txn).chain([txn]));
+            return Ok(Schedule::Refuted(Vec::from_iter(BTreeSet::from_iter(
+                with_writers,
+            ))));
         };
         next = search.goals_at[position] as usize;
         search.goals_at.truncate(position);

@@ -5,7 +5,7 @@ use super::{OpenRead, Schedule};
 use crate::csr::Lists;
 use crate::facts::{Facts, Version};
 use crate::graph::{Graph, Kinds};
-use crate::level::Level;
+use crate::level::{Level, Order};
 use crate::numbers::NONE;
 
 /// Lists of events, in which a pending one is searched.
@@ -40,6 +40,9 @@ pub(super) struct State<'a> {
     /// The indices of each transaction's open reads, and the writer that each saw when it was last executed.
     open_of: Lists<u32>,
     open_seen: Vec<Option<u32>>,
+    /// Whether each open read ever had to wait.
+    has_waited: Vec<bool>,
+    is_real_time: bool,
     /// The executed events, and the position of each among them or [`NONE`].
     order: Vec<u32>,
     position: Vec<u32>,
@@ -85,6 +88,8 @@ impl<'a> State<'a> {
             open,
             open_of: Lists::group(facts.len(), open_reads),
             open_seen: vec![None; open.len()],
+            has_waited: vec![false; open.len()],
+            is_real_time: level.order == Order::RealTime,
             order: Vec::with_capacity(graph.len()),
             position: vec![NONE; graph.len()],
             current: vec![0; keys],
@@ -204,11 +209,6 @@ impl<'a> State<'a> {
 
     /// Whether an open read of `txn` would see a version that it cannot have seen.
     fn misses_open_read(&mut self, txn: u32, awaited: &mut Vec<u32>, reasons: &mut Reasons) -> bool {
-        let mut reads = self
-            .open_of
-            .of(txn as usize)
-            .iter()
-            .map(|at| &self.open[*at as usize]);
         let last_writer = |read: &OpenRead| self.facts.writer(self.current(read.key));
         let is_possible = |read: &OpenRead| match last_writer(read) {
             Some(writer) => read
@@ -217,24 +217,45 @@ impl<'a> State<'a> {
                 .is_ok(),
             None => read.may_be_initial,
         };
-        let Some(read) = reads.find(|read| !is_possible(read)) else {
+        let mut reads = self.open_of.of(txn as usize).iter().map(|at| *at as usize);
+        let Some(at) = reads.find(|at| !is_possible(&self.open[*at])) else {
             return false;
         };
+        let read = &self.open[at];
         let last = last_writer(read);
         if let Some(last) = last {
             let (first, second) = (self.graph.writes_at(last), self.graph.reads_at(txn));
             reasons.choices.push(Choice { first, second });
             reasons.nodes.push(first);
         }
+        // Real time alone may put a writer after the reader, or before the last one.
+        let (start, end) = (&self.facts.start, &self.facts.end);
+        let precedes = |one: u32, other: u32| self.is_real_time && end[one as usize] < start[other as usize];
+        let may_be_seen = |writer: &u32| {
+            *writer != txn && !precedes(txn, *writer) && !last.is_some_and(|last| precedes(*writer, last))
+        };
         let writers = read.writers.iter().rev().filter_map(|call| self.facts.txn(*call));
-        for writer in writers.filter(|writer| *writer != txn) {
+        for writer in writers.filter(may_be_seen) {
             match last.filter(|_| !self.is_pending(self.graph.writes_at(writer))) {
                 Some(last) => self.note_write_order(writer, last, reasons),
                 None => awaited.push(self.graph.writes_at(writer)),
             }
         }
         self.work += read.writers.len();
+        self.has_waited[at] = true;
         true
+    }
+
+    /// The possible writers of those open reads of `txn` that had to wait.
+    pub(super) fn awaited_writers(&self, txn: u32) -> impl Iterator<Item = u32> {
+        let reads = self
+            .open_of
+            .of(txn as usize)
+            .iter()
+            .filter(|at| self.has_waited[**at as usize]);
+        reads
+            .flat_map(|at| self.open[*at as usize].writers.iter())
+            .filter_map(|call| self.facts.txn(*call))
     }
 
     /// Two writers of a key never overlap, so the order of their snapshots stands for that of their commits too.

@@ -280,8 +280,8 @@ fn write_skew_through_a_predicate_violates_only_serializability() {
     };
     assert_eq!(anomaly.known_as(), Some("write skew through a predicate"));
     let expected = [
-        "T1 did not find :y by [:= 7] before T2 wrote 7 to :y",
-        "T2 did not find :x by [:between 5 9] before T1 wrote 7 to :x",
+        "T1 did not find row :y by [:= 7] before T2 wrote 7 to :y",
+        "T2 did not find row :x by [:between 5 9] before T1 wrote 7 to :x",
     ];
     assert_eq!(anomaly.steps, expected);
 }
@@ -341,7 +341,7 @@ fn a_returned_row_must_match() {
     let report = concurrent("{:x 1}", &[("ok", "[[:rp [:> 1] {:x 1}]]")]);
     assert_eq!(
         report.anomalies[0].steps,
-        ["T1 found :x with the value 1 by [:> 1], which does not match it"]
+        ["T1 found row :x with the value 1 by [:> 1], which does not match it"]
     );
 }
 
@@ -374,4 +374,53 @@ fn an_unsupported_predicate_is_rejected_with_the_supported_ones() {
         let bad = check_levels(&parse(&text, Format::JepsenEdn), &Options::default()).unwrap_err();
         assert!(bad.why.contains(expected), "{bad:?}");
     }
+}
+
+#[test]
+fn a_completion_may_omit_the_writes_that_matched_no_row() {
+    for step in ["[:insert 1 5]", "[:update 1 5]", "[:delete 1]"] {
+        let text = format!(
+            "{{:process 0, :type :invoke, :f :txn, :value [[:w 1 4] {step} [:r 1 nil]]}}
+             {{:process 0, :type :ok, :f :txn, :value [[:w 1 4] [:r 1 4]]}}"
+        );
+        let report = check_levels(&parse(&text, Format::JepsenEdn), &Options::default()).unwrap();
+        assert_eq!(report.strongest_held(), [Level::STRICT], "{step}");
+    }
+}
+
+#[test]
+fn a_row_that_is_returned_twice_is_an_anomaly() {
+    let report = concurrent("{:x 1}", &[("ok", "[[:rp :true [[:x 1] [:x 1]]]]")]);
+    assert_eq!(report.anomalies[0].steps, ["T1 found row :x twice by :true"]);
+}
+
+#[test]
+fn a_dirty_predicate_read_is_shown_with_its_writer() {
+    let report = concurrent(
+        "{:x 4}",
+        &[("ok", "[[:rp [:mod 2 0] {}]]"), ("fail", "[[:w :x 5]]")],
+    );
+    assert_eq!(report.anomalies[0].calls, [1, 2]);
+    assert!(report.anomalies[0].steps[0].ends_with("T2 wrote 5, which does not, but aborted"));
+}
+
+#[test]
+fn an_ambiguous_phantom_is_named_after_the_weakest_level_that_it_violates() {
+    let mut text = String::new();
+    for (process, steps) in ["[:w 1 1]", "[:rp [:< 10] {}]", "[:w 1 12]"].iter().enumerate() {
+        for kind in ["invoke", "ok"] {
+            text += &format!("{{:process {process}, :type :{kind}, :f :txn, :value [{steps}]}}\n");
+        }
+    }
+    let report = check_level(
+        &parse(&text, Format::JepsenEdn),
+        Level::STRICT,
+        &Options::default(),
+    )
+    .unwrap();
+    assert_eq!(
+        report.anomalies[0].to_string(),
+        "G-single-predicate-realtime",
+        "{report:#?}"
+    );
 }
