@@ -55,18 +55,13 @@ pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limi
     let deadline = Instant::now().checked_add(limits.time);
     let (mut open, mut round_bytes) = (Vec::from_iter(&parts), FIRST_ROUND_BYTES);
     while !open.is_empty() {
-        let threads = if open.len() == 1 {
-            1
-        } else {
-            thread::available_parallelism()
-                .map_or(1, usize::from)
-                .min(open.len())
+        let bytes = match open.len() {
+            1 => limits.memory_bytes,
+            _ => round_bytes.min(limits.memory_bytes),
         };
-        let bytes_max = limits.memory_bytes / threads;
-        let bytes = if open.len() == 1 {
-            bytes_max
-        } else {
-            round_bytes.min(bytes_max)
+        let threads = match open.len().min(limits.memory_bytes / bytes.max(1)) {
+            0 | 1 => 1,
+            useful => thread::available_parallelism().map_or(1, usize::from).min(useful),
         };
         let results = decide_all(&model, &open, threads, &|| Budget::new(deadline, bytes));
         let (mut undecided, mut limit) = (Vec::new(), None);
@@ -76,7 +71,9 @@ pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limi
                 Decided::Refuted(Refuted::BySearch { culprit, dead }) => {
                     return Report::invalid(Counterexample::new(&model, part, culprit, dead.first()));
                 }
-                Decided::Unknown(LimitExceeded::Memory, _) if bytes < bytes_max => undecided.push(part),
+                Decided::Unknown(LimitExceeded::Memory, _) if bytes < limits.memory_bytes => {
+                    undecided.push(part)
+                }
                 Decided::Unknown(exceeded, _) => limit = Some(exceeded),
                 Decided::Refuted(Refuted::ByShortcut(_)) | Decided::Disagreement => {
                     panic!(

@@ -231,3 +231,26 @@ fn a_read_guides_the_search_through_many_concurrent_appends() {
     };
     check(Log::default(), &history, limits).assert_valid();
 }
+
+#[test]
+fn a_counterexample_has_the_update_whose_value_was_returned() {
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+    struct Queue(Vec<u8>);
+    impl Model for Queue {
+        type Op = Option<u8>;
+        type Output = Option<u8>;
+        fn apply(&mut self, pushed: &Option<u8>) -> Option<u8> {
+            self.0.extend(pushed);
+            (pushed.is_none() && !self.0.is_empty()).then(|| self.0.remove(0))
+        }
+    }
+    let recorder = Recorder::new();
+    for (op, result) in [(Some(0), None), (Some(1), None), (Some(2), None), (None, Some(1))] {
+        recorder.record(op, || result);
+    }
+    let text = recorder.check(Queue::default()).to_string();
+    assert!(
+        text.contains("without 1 more that leave the result unchanged, lead to Queue([0, 1])"),
+        "{text}"
+    );
+}

@@ -39,9 +39,11 @@ pub struct Window<S> {
     pub ops: Vec<u32>,
     /// The state after them.
     pub last: S,
+    /// The number of operations among them that were omitted, because the culprit's result does not depend on them.
+    pub omitted: usize,
 }
 
-impl<S> Window<S> {
+impl<S: PartialEq> Window<S> {
     /// Describes it in sentences, given its states and the possible results of the culprit as text.
     #[must_use]
     pub fn describe(&self, [first, last]: [&str; 2], results: Option<&str>, request: &str) -> String {
@@ -50,8 +52,13 @@ impl<S> Window<S> {
             1 => format!("After 1 earlier operation, the model's state can be {first}"),
             count => format!("After {count} earlier operations, the model's state can be {first}"),
         };
-        if first != last {
-            text += &format!(". The operations shown lead to {last}");
+        if self.first != self.last {
+            text += &match self.omitted {
+                0 => format!(". The operations shown lead to {last}"),
+                count => format!(
+                    ". The operations shown, without {count} more that leave the result unchanged, lead to {last}"
+                ),
+            };
         }
         match results {
             Some(results) => format!("{text}, in which the result is {results}"),
@@ -87,6 +94,7 @@ pub fn find<M: Requests>(
         first: path[start].clone(),
         ops: order[start..].to_vec(),
         last: last.clone(),
+        omitted: 0,
     };
     finder.minimize(&mut window, fixed);
     Some(window)
@@ -182,10 +190,17 @@ impl<M: Requests> Finder<'_, M> {
     }
 
     /// Removes each operation without which the others are still possible, and the culprit has the same expected result. The
-    /// first `fixed` ones stay.
+    /// first `fixed` ones stay, and so does the last that could have produced the culprit's result by itself.
     fn minimize(&self, window: &mut Window<M::State>, fixed: usize) {
         let expected = self.expected(&window.last);
         let step = |state: &M::State, position: &u32| self.after(state, *position).into_iter().next();
+        let is_source = |position: &u32| {
+            let mut alone = [self.model.initial(), window.first.clone()]
+                .into_iter()
+                .filter_map(|state| step(&state, position).filter(|after| *after != state));
+            alone.any(|state| !self.model.step(&state, &self.culprit.op).is_empty())
+        };
+        let source = window.ops.iter().rposition(is_source);
         let mut ops = window.ops.iter();
         let before = Vec::from_iter(std::iter::successors(Some(window.first.clone()), |state| {
             step(state, ops.next()?)
@@ -203,8 +218,9 @@ impl<M: Requests> Finder<'_, M> {
             let is_stuck = |end: &M::State| {
                 self.expected(end) == expected && self.model.step(end, &self.culprit.op).is_empty()
             };
-            if let Some(end) = end.filter(is_stuck) {
+            if let Some(end) = end.filter(|end| source != Some(index) && is_stuck(end)) {
                 window.ops.remove(index);
+                window.omitted += 1;
                 window.last = end;
             }
         }
