@@ -48,7 +48,7 @@ class Report:
     def write_html(self, path: str | os.PathLike[str]) -> None:
         """Writes a self-contained page with the history and its counterexample."""
         events, model, options = self._input
-        check_events(events, model, {**options, "html": os.path.abspath(path)})
+        check_events(events, model, {**options, "html": os.fspath(path)})
 
 
 def check_events(events: str, model: object, options: Mapping[str, object]) -> Report:
@@ -62,37 +62,40 @@ def check_events(events: str, model: object, options: Mapping[str, object]) -> R
         Path(directory, "model").write_text(f"#!/bin/sh\nexec {relay}\n")
         Path(directory, "model").chmod(0o700)
         Path(directory, "history").write_text(events)
-        command = [str(binary()), "check", "--model=./model", "--format=elle-json", "history"]
+        command = [str(binary()), "check", f"--model={directory}/model", "--format=elle-json", f"{directory}/history"]
         for name, value in options.items():
             command += _arguments("--" + name.replace("_", "-"), value)
-        with subprocess.Popen(command, cwd=directory, stdout=output, stderr=output, pass_fds=[theirs.fileno()]) as process:
+        with subprocess.Popen(command, stdout=output, stderr=output, pass_fds=[theirs.fileno()]) as process:
             theirs.close()
             try:
-                _serve(ours, model)
+                has_failed = _serve(ours, model)
             except BaseException:
                 process.kill()
                 raise
         output.seek(0)
-        text = output.read().decode().strip()
+        text = output.read().decode().replace(f"{directory}/", "").strip()
     if process.returncode not in VERDICTS:
-        raise ModelError(text)
+        raise ModelError(text) if has_failed else ValueError(text)
     return Report(VERDICTS[process.returncode], text, (events, model, options))
 
 
-def _serve(relays: socket.socket, model: object) -> None:
-    """Responds to each connection that a relay hands over, until Splitbrain has exited. It may start one before it ends another."""
+def _serve(relays: socket.socket, model: object) -> bool:
+    """Responds to each connection that a relay hands over, until Splitbrain has exited. Returns whether the model failed."""
+    has_failed = False
     with selectors.DefaultSelector() as selector:
         selector.register(relays, selectors.EVENT_READ)
         try:
             while True:
                 for key, _ in selector.select():
                     if key.data is not None:
-                        if not key.data.respond():
+                        response = key.data.respond()
+                        has_failed |= response.startswith(b'{"error"')
+                        if not response:
                             selector.unregister(key.fileobj).data.close()
                         continue
                     _, descriptors, _, _ = socket.recv_fds(relays, 1, 1)
                     if not descriptors:
-                        return
+                        return has_failed
                     selector.register(descriptors[0], selectors.EVENT_READ, _Connection(descriptors[0], model))
         finally:
             for key in selector.get_map().values():
@@ -106,15 +109,15 @@ class _Connection:
         self.requests = self.socket.makefile("rb")
         self.model = _host.Model(model)
 
-    def respond(self) -> bool:
-        """Responds to one request, and returns whether there was one."""
+    def respond(self) -> bytes:
+        """Responds to one request, and returns the response, which is empty at the end."""
         try:
             line = self.requests.readline()
-            if line.endswith(b"\n"):
-                self.socket.sendall(_host.respond(lambda: self.model, line, Exception))
+            response = _host.respond(lambda: self.model, line, Exception) if line.endswith(b"\n") else b""
+            self.socket.sendall(response)
         except ConnectionError:
-            return False
-        return line.endswith(b"\n")
+            return b""
+        return response
 
     def close(self) -> None:
         self.requests.close()

@@ -7,13 +7,14 @@ import itertools
 import json
 import threading
 import time
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from splitbrain import Rejected
-from splitbrain._host import to_json
+from splitbrain._host import check_integers, to_json
 from splitbrain.checking import Report, check_events
 
 Result = TypeVar("Result")
@@ -35,7 +36,9 @@ class Recorder:
         self._origin_ns, self._last_ns = time.monotonic_ns(), 0
         self._numbers = itertools.count()
         # The process of each thread or task that has no operation in progress.
-        self._idle: dict[object, int] = {}
+        self._idle: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
+        # A thread pool hides exceptions, so `check` raises this one again.
+        self._error: Exception | None = None
 
     def record(self, f: str, value: Any, perform: Callable[[], Result]) -> Result:
         """Records the operation `f` with its argument, calls `perform`, and records and returns its result."""
@@ -49,21 +52,19 @@ class Recorder:
 
         `Rejected` means that the operation had no effect. After any other exception, it may still take effect.
         """
-        caller, argument, pending = _caller(), _encode(value), Pending()
+        caller, argument, pending = _caller(), self._encode(value), Pending()
         with self._lock:
             process = self._idle.pop(caller) if caller in self._idle else next(self._numbers)
         self._append(process, "invoke", f, argument)
         try:
             yield pending
         except Rejected:
-            self._append(process, "fail", f, argument)
-            self._idle[caller] = process
+            self._append(process, "fail", f, argument, caller)
             raise
         except BaseException:
             self._append(process, "info", f, argument)
             raise
-        self._append(process, "ok", f, _encode(pending.result))
-        self._idle[caller] = process
+        self._append(process, "ok", f, self._encode(pending.result), caller)
 
     def check(self, model: object, **options: object) -> Report:
         """Checks the history against a module or an object with the definitions of docs/reference/python.md.
@@ -72,19 +73,27 @@ class Recorder:
         exception causes a `ModelError`.
         """
         __tracebackhide__ = True
+        if self._error is not None:
+            raise ValueError(f"an operation could not be recorded: {self._error}") from self._error
         with self._lock:
             events = "".join(self._events)
         return check_events(events, model, options)
 
-    def _append(self, process: int, kind: str, f: str, value: str) -> None:
+    def _append(self, process: int, kind: str, f: str, value: str, idle: object = None) -> None:
         with self._lock:
             self._last_ns = max(time.monotonic_ns() - self._origin_ns, self._last_ns + 1)
             head = f'"time": {self._last_ns}, "process": {process}, "type": "{kind}", "f": {json.dumps(f)}'
             self._events.append(f'{{{head}, "value": {value}}}\n')
+            if idle is not None:
+                self._idle[idle] = process
 
-
-def _encode(value: Any) -> str:
-    return json.dumps(value, default=to_json, allow_nan=False)
+    def _encode(self, value: Any) -> str:
+        try:
+            check_integers(value)
+            return json.dumps(value, default=to_json, allow_nan=False)
+        except Exception as error:
+            self._error = error
+            raise
 
 
 def _caller() -> object:

@@ -76,6 +76,7 @@ pub(crate) fn of_registers(history: &History) -> Option<Weakness> {
 /// The kinds of evidence that the calls of a history have provided so far.
 #[derive(Default)]
 pub(crate) struct Evidence {
+    has_result: bool,
     has_read: bool,
     has_update: bool,
     /// Whether a read returned an element, which shows that an indeterminate update succeeded.
@@ -87,6 +88,7 @@ impl Evidence {
     pub(crate) fn add(&mut self, call: &Call, model: Model) {
         self.has_read |= model.observes(call);
         if call.outcome == OpOutcome::Ok {
+            self.has_result = true;
             self.has_update |= model.may_update(call);
             // A streamed read lacks its result if that is a long list.
             let result = call.answer.as_ref();
@@ -97,6 +99,7 @@ impl Evidence {
     /// Why a valid verdict would be weak evidence. Once this is `None`, further calls do not change it.
     pub(crate) fn weakness(&self, model: Model) -> Option<Weakness> {
         match model.built_in() {
+            None if !self.has_result && !self.has_read => Some(Weakness::NothingRead),
             None => (!self.has_read).then_some(Weakness::NoDeclaredRead),
             Some(_) if !self.has_read => Some(Weakness::NothingRead),
             Some(_) if self.has_update => None,

@@ -68,3 +68,26 @@ def test_a_model_that_raises_gives_no_verdict():
 
 def test_an_empty_history_does_not_pass():
     assert splitbrain.Recorder().check(Counter()).verdict == "unknown"
+
+
+def test_a_history_without_results_does_not_pass():
+    recorder = splitbrain.Recorder()
+    with pytest.raises(TimeoutError), recorder.begin("add", 3):
+        raise TimeoutError
+    assert recorder.check(Counter()).verdict == "unknown"
+
+
+def test_a_result_that_cannot_be_recorded_fails_the_check_too():
+    recorder = splitbrain.Recorder()
+    recorder.record("get", None, lambda: 0)
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(recorder.record, "get", None, object)
+    with pytest.raises(ValueError, match="not a JSON value"):
+        recorder.check(Counter())
+
+
+def test_a_wrong_option_is_not_blamed_on_the_model():
+    recorder = splitbrain.Recorder()
+    recorder.record("get", None, lambda: 0)
+    with pytest.raises(ValueError, match="--colour"):
+        recorder.check(Counter(), colour="red")

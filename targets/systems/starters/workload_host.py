@@ -370,6 +370,8 @@ class Model:
     def describe(self) -> Message:
         defined = {name for name in dir(self.workload) if callable(getattr(self.workload, name))}
         is_sequential = {"initial", "step"} <= defined
+        if len({"initial", "step"} & defined) == 1:
+            raise WorkloadError("a model needs both `initial()` and `step(state, op)`; define the other one")
         if not is_sequential and not defined & {"check", "eventually"}:
             raise WorkloadError("define `initial()` and `step(state, op)`, or `check(history)`, or `eventually(history)`")
         reads = getattr(self.workload, "READS", ())
@@ -505,8 +507,8 @@ class Model:
         self.names, self.states = {}, {}
         return {"restart": "states"}
 
-    def check(self, history: list[Message]) -> Message:
-        return self.evaluate(self.workload.check, history)
+    def check(self, history: list[Message], watched: Collection[str] = ()) -> Message:
+        return self.evaluate(until_compared(self.workload.check, watched) if watched else self.workload.check, history)
 
     def eventually(self, history: list[Message]) -> Message:
         return self.evaluate(self.workload.eventually, history)
@@ -537,6 +539,36 @@ class Model:
             rule, place = (str(found.rule), "") if found.rule else default_rule(tuple(found.callers))
             by_rule.setdefault(rule, {"rule": rule, "reason": f"{found.reason}{place}", "ops": [op.position for op in ops]})
         return {"violations": list(by_rule.values())} if is_several else {"violation": next(iter(by_rule.values()), None)}
+
+
+def until_compared(check: Callable[..., Any], watched: Collection[str]) -> Callable[..., Any]:
+    """A `check` that omits the violations that it finds after looking for an operation with one of these names."""
+    comparisons = []
+
+    class Name(str):
+        __slots__ = ()
+
+        def __eq__(self, other: object) -> bool:
+            if type(other) is str and other in watched:
+                comparisons.append(other)
+            return str(self) == other
+
+        def __ne__(self, other: object) -> bool:
+            return not self == other
+
+        def __hash__(self) -> int:
+            # A set or a dictionary may contain any name.
+            comparisons.append(str(self))
+            return super().__hash__()
+
+    def limited(history: tuple[Op, ...]) -> Any:
+        comparisons.clear()
+        returned = check(tuple(op._replace(f=Name(op.f)) for op in history))
+        if isinstance(returned, GeneratorType):
+            return list(itertools.takewhile(lambda _: not comparisons, with_returned(returned)))
+        return None if comparisons else returned
+
+    return limited
 
 
 def iter_all(items: Iterable[Any]) -> Generator[Any, None, Any]:

@@ -156,6 +156,7 @@ impl Session {
             process,
             rules::EVENTUALLY,
             &Vec::from_iter(calls),
+            &[],
             deadline(limits),
         ) {
             Ok(violations) => !violations.is_empty(),

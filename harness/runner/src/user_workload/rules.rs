@@ -5,6 +5,7 @@ use std::time::Instant;
 use serde::Deserialize;
 use splitbrain_check::custom::describe_briefly;
 use splitbrain_checker::call::Call;
+use splitbrain_checker::history::Outcome;
 use splitbrain_reports::results::ViolatedRule;
 
 use super::finals::Progress;
@@ -20,14 +21,19 @@ const RULE_OPERATIONS_MAX: usize = 6;
 pub(super) const CHECK: &str = "check";
 pub(super) const EVENTUALLY: &str = "eventually";
 
+const UNFINISHED: &str =
+    "`final()` did not finish at every node; if it only needs more time, raise --recovery-time";
+
 /// The verdict of a model or of one rule.
 pub(super) type Checked = (Verdict, Option<ViolatedRule>);
 
-/// The first violation of each rule that the request `kind` checks.
+/// The first violation of each rule that the request `kind` checks. The program may omit those that it found after looking for
+/// operations with a `watched` name.
 pub(super) fn violations(
     process: &mut Process,
     kind: &str,
     calls: &[&Call],
+    watched: &[&str],
     deadline: Option<Instant>,
 ) -> Result<Vec<(Violation, ViolatedRule)>, Stop> {
     #[derive(Deserialize)]
@@ -44,7 +50,11 @@ pub(super) fn violations(
         ops: Vec<u32>,
     }
     let history = text(&Vec::from_iter(calls.iter().copied().map(Event::new)));
-    let response: Response = process.ask_until(kind, &format!(",\"history\":{history}"), deadline)?;
+    let mut fields = format!(",\"history\":{history}");
+    if !watched.is_empty() {
+        fields += &format!(",\"watched\":{}", text(&watched));
+    }
+    let response: Response = process.ask_until(kind, &fields, deadline)?;
     let (mut violations, hides_no_rule) = (
         Vec::<(Violation, ViolatedRule)>::new(),
         response.violation.is_none(),
@@ -107,18 +117,24 @@ pub(super) fn check(
     ];
     let mut checked = Vec::new();
     for kind in kinds.into_iter().flatten() {
-        for (found, rule) in violations(process, kind, &calls, deadline)? {
+        if kind == EVENTUALLY && finals.is_pending {
+            checked.push((
+                Verdict::Unknown(format!("`eventually` was not checked, because {UNFINISHED}")),
+                None,
+            ));
+            continue;
+        }
+        for (found, rule) in violations(process, kind, &calls, &[], deadline)? {
             // A program with `eventually` has put the rules that need the final operations there.
             let stands = !finals.is_pending
-                || kind == CHECK
-                    && (description.has_eventually
-                        || is_independent(process, &calls, (&found, &rule), finals, deadline)?);
+                || description.has_eventually
+                || is_independent(process, &calls, (&found, &rule), finals, deadline)?;
             checked.push(match stands {
                 true => (Verdict::Invalid(found), Some(rule)),
-                false => {
-                    let why = "but `final()` did not finish at every node; if it only needs more time, raise --recovery-time";
-                    (Verdict::Unknown(format!("{}, {why}", found.reason)), None)
-                }
+                false => (
+                    Verdict::Unknown(format!("{}, but {UNFINISHED}", found.reason)),
+                    None,
+                ),
             });
         }
     }
@@ -140,13 +156,22 @@ fn is_independent(
         return Ok(false);
     }
     let update = shown().find(|call| !super::is_read(&process.description.reads, &call.f));
+    // If none succeeded, a rule that looks for them has no data.
+    let has_result = calls
+        .iter()
+        .any(|call| is_final(call) && call.outcome == Outcome::Ok);
+    let watched = Vec::from_iter(finals.names.iter().map(String::as_str).filter(|_| !has_result));
     // A rule need not handle these histories.
-    let mut rules_violated_by = |calls: &[&Call]| match violations(process, CHECK, calls, deadline) {
-        Err(Stop::Error(_)) => Ok(None),
-        found => found.map(Some),
-    };
+    let mut rules_violated_by =
+        |calls: &[&Call], watched| match violations(process, CHECK, calls, watched, deadline) {
+            Err(Stop::Error(_)) => Ok(None),
+            found => found.map(Some),
+        };
     let others = Vec::from_iter(calls.iter().copied().filter(|call| !is_final(call)));
-    let remains = rules_violated_by(&others)?.is_some_and(|all| all.iter().any(|(_, other)| other == rule));
-    let alone = update.map(|update| rules_violated_by(&[update])).transpose()?;
+    let remains = rules_violated_by(&others, &watched[..])?
+        .is_some_and(|all| all.iter().any(|(_, other)| other == rule));
+    let alone = update
+        .map(|update| rules_violated_by(&[update], &[]))
+        .transpose()?;
     Ok(remains && alone.is_none_or(|all| all.is_some_and(|all| all.is_empty())))
 }

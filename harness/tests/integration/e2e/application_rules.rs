@@ -100,8 +100,17 @@ fn a_violation_that_needs_no_final_reads_stands_without_them() {
     let failing = "class Client(Client):\n    def invoke(self, op): return 1 / 0 if op.f == 'audit' else super().invoke(op)\n";
     let unaudited = "def check(history):\n    if all(op.f != 'audit' or op.outcome != 'ok' for op in history):\n        \
         return Violation('an order is in no audit', history[:1])";
+    let unshipped_pair = "def check(history):\n    audits = [op for op in history if op.f == 'audit' and op.outcome == 'ok']\n    \
+        if not audits and len(history) > 1: return Violation('a paid order was not shipped', history[:2])";
     for (rules, code, expected) in [
         ("check = oversold", 1, "a show was oversold"),
+        (
+            "check, eventually = oversold, unshipped",
+            1,
+            "a show was oversold",
+        ),
+        ("eventually = unshipped", 3, "`eventually` was not checked"),
+        (unshipped_pair, 3, "a paid order was not shipped"),
         (unaudited, 3, "an order is in no audit"),
     ] {
         let workspace = shop(4, 1, &format!("{failing}{rules}"));
