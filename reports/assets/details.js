@@ -39,11 +39,12 @@ const Details = (() => {
   }
 
   function fault(data, at) {
-    const { id, kind, variant, nodes, start, stop } = data.faults[at];
+    const { id, kind, variant, nodes, start, injected, stop } = data.faults[at];
     return [
       ['Fault', `${id}: ${kind} ${variant}`],
       ['Nodes', nodes.join(', ')],
       ['From', Time.moment(start)],
+      ['In full effect', `from ${Time.moment(injected)}`],
       ['To', stop === null ? 'not healed' : `${Time.moment(stop)} (${Time.duration(stop - start)})`],
     ];
   }

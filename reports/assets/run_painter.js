@@ -93,8 +93,11 @@ class RunPainter extends Painter {
         c.globalAlpha = 1;
         if (isStruck) c.fillRect(from, lanesTop - 3, to - from, 3);
       });
-      c.fillRect(from, layout.faultY(at) + 1, to - from, layout.fault - 2);
-      this.label([`${fault.kind} ${fault.variant}`, fault.kind], from, to, layout.faultY(at) + layout.fault / 2, 'on-fault');
+      // The bar is half as high while the fault is being injected.
+      const injected = Math.min(view.x(fault.injected), to - 1);
+      c.fillRect(from, layout.faultY(at) + layout.fault / 2, to - from, layout.fault / 2 - 1);
+      c.fillRect(injected, layout.faultY(at) + 1, to - injected, layout.fault - 2);
+      this.label([`${fault.kind} ${fault.variant}`, fault.kind], injected, to, layout.faultY(at) + layout.fault / 2, 'on-fault');
     });
   }
 

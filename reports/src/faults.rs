@@ -11,7 +11,9 @@ pub(crate) struct Band {
     pub(crate) kind: String,
     pub(crate) variant: String,
     pub(crate) nodes: Vec<String>,
+    /// When its injection began, and when that was complete.
     pub(crate) start_ns: u64,
+    pub(crate) injected_ns: u64,
     /// `None` for a fault that was never healed.
     pub(crate) stop_ns: Option<u64>,
 }
@@ -48,6 +50,7 @@ pub(crate) fn bands(results: &RunResults, nemesis: &[NemesisEvent]) -> Vec<Band>
                         variant: variant.clone(),
                         nodes: nodes.clone(),
                         start_ns: *time,
+                        injected_ns: *time,
                         stop_ns: None,
                     },
                 );
@@ -66,7 +69,8 @@ pub(crate) fn bands(results: &RunResults, nemesis: &[NemesisEvent]) -> Vec<Band>
             kind: fault.kind.clone(),
             variant: fault.variant.clone(),
             nodes: fault.nodes.clone(),
-            start_ns: fault.start_ns,
+            start_ns: fault.felt_ns().start,
+            injected_ns: fault.start_ns,
             stop_ns: fault.stop_ns,
         };
         by_id.insert(fault.id, band);

@@ -425,11 +425,11 @@ impl<'a> FaultRow<'a> {
     fn new(fault: &'a FaultRecord, results: &RunResults, span: TimeRange) -> Self {
         let length = fault
             .stop_ns
-            .map(|stop| duration_ms(stop.saturating_sub(fault.start_ns) as f64 / 1e6));
+            .map(|stop| duration_ms(stop.saturating_sub(fault.felt_ns().start) as f64 / 1e6));
         Self {
             fault,
             nodes: results.node_names(&fault.nodes),
-            start: moment(span.seconds(fault.start_ns)),
+            start: moment(span.seconds(fault.felt_ns().start)),
             stop: fault
                 .stop_ns
                 .map_or_else(|| "not healed".into(), |stop| moment(span.seconds(stop))),

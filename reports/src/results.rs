@@ -219,7 +219,14 @@ impl FaultRecord {
         self.start_ns..stop_ns.unwrap_or(u64::MAX)
     }
 
-    /// The interval in which the fault may have been at least partly active.
+    /// When its injection was complete, as a phrase, unless that took less than a millisecond.
+    #[must_use]
+    pub fn injection(&self) -> Option<String> {
+        (self.start_ns.saturating_sub(self.felt_ns().start) >= 1_000_000)
+            .then(|| format!("in full effect from {:.3} s", self.start_ns as f64 / 1e9))
+    }
+
+    /// The interval in which the fault may have been at least partly active. Every view shows this one.
     #[must_use]
     pub fn felt_ns(&self) -> Range<u64> {
         self.start_asked_ns.unwrap_or(self.start_ns)..self.stop_ns.unwrap_or(u64::MAX)

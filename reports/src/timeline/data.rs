@@ -52,6 +52,7 @@ struct FaultBand {
     variant: String,
     nodes: Vec<String>,
     start: u64,
+    injected: u64,
     stop: Option<u64>,
 }
 
@@ -262,6 +263,7 @@ fn fault_bands(report: &RunData<'_>, span: TimeRange) -> Vec<FaultBand> {
     let band = |band: faults::Band| FaultBand {
         id: band.id,
         start: span.micros(band.start_ns),
+        injected: span.micros(band.injected_ns),
         stop: band.stop_ns.map(|at| span.micros(at)),
         kind: band.kind,
         variant: band.variant,

@@ -146,10 +146,11 @@ pub(crate) fn role_in_term(role: &str, era: &str, term: u64) -> String {
     }
 }
 
-fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Entry> {
+pub(crate) fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Entry> {
     let era = results.map_or("term", |results| &results.era);
     let (mut entries, mut started) = (Vec::new(), std::collections::BTreeMap::new());
     let fault = |time: u64, text: String| Entry::new(time, None, source::FAULT, text);
+    let record = |id: u32| results.and_then(|results| results.faults.iter().find(|it| it.id == id));
     for event in nemesis {
         match event {
             NemesisEvent::Start {
@@ -161,8 +162,12 @@ fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Ent
             } => {
                 let name = format!("fault {id} ({kind} {variant})");
                 let nodes = results.map_or_else(|| nodes.join(", "), |it| it.node_names(nodes));
-                entries.push(fault(*time, format!("{name} began: {nodes}")));
-                started.insert(id, (*time, name));
+                let record = record(*id);
+                let start_ns = record.map_or(*time, |it| it.felt_ns().start);
+                entries.push(fault(start_ns, format!("{name} began: {nodes}")));
+                let is_gradual = record.is_some_and(|it| it.injection().is_some());
+                entries.extend(is_gradual.then(|| fault(*time, format!("{name} is in full effect"))));
+                started.insert(id, (start_ns, name));
             }
             NemesisEvent::Stop {
                 time,
@@ -173,8 +178,7 @@ fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent]) -> Vec<Ent
                 let Some((start_ns, name)) = started.get(id) else {
                     continue;
                 };
-                let record = results.and_then(|results| results.faults.iter().find(|it| it.id == *id));
-                let record = record.cloned().unwrap_or_else(|| {
+                let record = record(*id).cloned().unwrap_or_else(|| {
                     migrate::fault(FaultRecord {
                         evidence: evidence.clone(),
                         ..FaultRecord::default()

@@ -191,10 +191,10 @@ pub(super) fn explain(
         if let Some(first) = omitted.first() {
             let count = plural(omitted.len() as u64, "more fault");
             let text = format!("{count} from here on, which the event log lists");
-            let entry = Entry::new(first.start_ns, None, source::FAULT, text);
+            let entry = Entry::new(first.felt_ns().start, None, source::FAULT, text);
             cause.events.push(entry);
         }
-        let lines = listed.iter().flat_map(|fault| describe(results, fault, end_ns));
+        let lines = listed.iter().flat_map(|fault| describe(results, fault));
         cause.events.extend(lines);
         let suspects = stalls::suspects(results, cause.anomaly_ns).into_iter();
         cause
@@ -341,7 +341,7 @@ fn label(fault: &FaultRecord) -> String {
     format!("fault {}:", fault.id)
 }
 
-fn describe(results: &RunResults, fault: &FaultRecord, anomaly_ns: u64) -> Vec<Entry> {
+fn describe(results: &RunResults, fault: &FaultRecord) -> Vec<Entry> {
     let until = fault
         .stop_ns
         .map_or("the end".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9));
@@ -353,7 +353,8 @@ fn describe(results: &RunResults, fault: &FaultRecord, anomaly_ns: u64) -> Vec<E
         true => format!("{} {} of {}", fault.kind, fault.variant, fault.nodes.join(", ")),
         false => super::scenario::what(results, fault),
     };
-    let summary = format!("{} {what}{trigger}, until {until}", label(fault));
+    let injection = fault.injection().map_or(",".to_owned(), |it| format!(", {it}"));
+    let summary = format!("{} {what}{trigger}{injection} until {until}", label(fault));
     let all = &fault.data_losses;
     let of_nodes = all.chunk_by(|a, b| a.0 == b.0);
     let listed = of_nodes
@@ -362,15 +363,9 @@ fn describe(results: &RunResults, fault: &FaultRecord, anomaly_ns: u64) -> Vec<E
     let mut disks: Vec<String> = listed.map(|(_, text)| text.clone()).collect();
     let omitted = (all.len() - disks.len()) as u64;
     disks.extend((omitted > 0).then(|| format!("the event log lists {}", plural(omitted, "more file"))));
-    // The anomaly may happen while the fault is still being injected.
-    let time = if fault.start_ns <= anomaly_ns {
-        fault.start_ns
-    } else {
-        fault.felt_ns().start
-    };
     let sentences = [summary].into_iter().chain(disks);
     sentences
-        .map(|text| Entry::new(time, None, source::FAULT, text))
+        .map(|text| Entry::new(fault.felt_ns().start, None, source::FAULT, text))
         .collect()
 }
 
@@ -449,7 +444,7 @@ mod tests {
             ..RunResults::default()
         };
         let mut cause = Cause::default();
-        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results, &results.faults[1], 20));
+        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results, &results.faults[1]));
         let counted = Entry::new(1, None, source::FAULT, "1 more fault".to_owned());
         cause.events.push(counted);
         let named = named_faults(&cause, &results);
@@ -543,5 +538,35 @@ mod tests {
         });
         let id = |node, seconds: u64| recent_at(&faults, node, seconds * SECOND_NS).map(|it| it.id);
         assert_eq!([id("n1", 2), id("n1", 60), id("n3", 2)], [Some(0), None, None]);
+    }
+
+    #[test]
+    fn the_cause_and_the_event_log_begin_a_fault_with_its_injection() {
+        let fault = FaultRecord {
+            start_asked_ns: Some(SECOND_NS),
+            start_ns: 2 * SECOND_NS,
+            ..faults(&[("partition", "n1")]).remove(0)
+        };
+        let start = NemesisEvent::Start {
+            time: fault.start_ns,
+            fault: fault.id,
+            kind: fault.kind.clone(),
+            variant: String::new(),
+            nodes: Vec::new(),
+        };
+        let results = RunResults {
+            faults: vec![fault],
+            ..RunResults::default()
+        };
+        let cause = describe(&results, &results.faults[0]).remove(0);
+        assert!(
+            cause.text.ends_with("in full effect from 2.000 s until the end"),
+            "{cause:?}"
+        );
+        let log = logs::merge::of_harness(Some(&results), &[start]);
+        assert_eq!(
+            [cause.time, log[0].time, log[1].time],
+            [SECOND_NS, SECOND_NS, 2 * SECOND_NS]
+        );
     }
 }
