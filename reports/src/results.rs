@@ -50,7 +50,7 @@ pub struct OpCounts {
     pub ok_per_second: f64,
 }
 
-/// Latencies of ok ops, in milliseconds.
+/// Latencies of ok ops from invocation to completion, in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LatencyMs {
     /// Median.
@@ -304,6 +304,9 @@ pub struct RunResults {
     /// Whether the clients waited for a CPU most of the time, so that the timings describe the host and not the system.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overloaded: bool,
+    /// Why the timings may describe the host or the clients, and not the system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_warning: Option<String>,
     /// The fraction of the requests of the load that succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,

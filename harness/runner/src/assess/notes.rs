@@ -19,6 +19,9 @@ use crate::report::messages::Summary;
 use crate::report::scenario::describe_faults;
 use crate::workload::ops::OWN_RULE;
 
+/// A shorter wait for a free client gets no warning, however fast the system is.
+const WAIT_MS_MIN: f64 = 100.0;
+
 /// Sets the hints, the statistics, and the notes, which include both.
 pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {
     let (plan, facts) = (&run.plan, &run.facts);
@@ -26,6 +29,7 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
         .into_iter()
         .chain(faketime_hint(plan, results))
         .collect();
+    results.load_warning = load_warning(run);
     results.statistics = statistics(run);
     let mut all = results.statistics.clone();
     all.extend(notes(run, &results.hints));
@@ -105,16 +109,34 @@ fn hints(run: &Recording) -> Vec<String> {
 }
 
 /// A warning if an open loop could not keep its rate. A closed loop has no rate to keep, and is meant to saturate the host.
-fn overload(unsent: u64, due: u64, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
-    let requests =
-        served::is_too_slow(unsent, due).then(|| format!("{unsent} of {due} requests were never sent"));
+fn load_warning(run: &Recording) -> Option<String> {
+    let (plan, load) = (&run.plan, &run.facts.load);
+    let lower = match plan.speed.factor() {
+        1 => "--rate",
+        _ => "--speed or --rate",
+    };
+    let due = run.examined.served.due() as u64;
+    let requests = match served::is_too_slow(load.unsent, due) {
+        true => Some(format!("{} of {due} requests were never sent", load.unsent)),
+        false => (load.waits.p50 > load.latency.p99.max(WAIT_MS_MIN)).then(|| {
+            format!(
+                "half of the requests waited for over {:.0} ms before they were sent",
+                load.waits.p50
+            )
+        }),
+    };
+    overload(requests, load.cpu_wait, lower)
+        .filter(|_| plan.load.rate.is_some() && run.facts.host_too_slow.is_none())
+}
+
+fn overload(requests: Option<String>, cpu_wait: Option<f64>, lower: &str) -> Option<String> {
     match (requests, cpu_wait.is_some_and(|share| share > CPU_WAIT_MAX)) {
         (requests, true) => Some(format!(
-            "warning: the clients waited for a CPU for most of the load{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
+            "the clients waited for a CPU for most of the load{}, so latencies and availability are unreliable; lower {lower}, or stop other programs",
             requests.map_or_else(String::new, |requests| format!(" and {requests}"))
         )),
         (requests, false) => Some(format!(
-            "warning: {}, because no client was free; raise --concurrency, or lower {lower}",
+            "{}, because no client was free; raise --concurrency, or lower {lower}",
             requests?
         )),
     }
@@ -151,8 +173,8 @@ fn statistics(run: &Recording) -> Vec<String> {
     if plan.load.rate.is_some() && facts.load_end_ns.is_some() {
         let waits = &facts.load.waits;
         notes.push(format!(
-            "open loop: latencies are measured from the arrival of a request; requests waited {:.1} ms \
-             (p50), {:.1} ms (p99), {:.0} ms (max) for a free client, and {} were never sent",
+            "before their invocation, requests waited {:.1} ms (p50), {:.1} ms (p99), {:.0} ms (max) for a \
+             free client, and {} were never sent",
             waits.p50, waits.p99, waits.max, facts.load.unsent
         ));
     }
@@ -196,18 +218,6 @@ fn notes(run: &Recording, hints: &[String]) -> Vec<String> {
     if plan.options.read_cost.is_some() && facts.read_costs.is_empty() {
         notes.push("the cost of reads was not measured, because that needs a cluster that has recovered and kept its claims".to_owned());
     }
-    if plan.load.rate.is_some() && facts.host_too_slow.is_none() {
-        let lower = match plan.speed.factor() {
-            1 => "--rate",
-            _ => "--speed or --rate",
-        };
-        notes.extend(overload(
-            facts.load.unsent,
-            examined.served.due() as u64,
-            facts.load.cpu_wait,
-            lower,
-        ));
-    }
     if let Some(open @ 1..) = facts.tally.map(|it| it.open()) {
         notes.push(format!(
             "{open} ops had no response at the end and count as indeterminate"
@@ -238,14 +248,18 @@ mod tests {
 
     #[test]
     fn an_open_loop_that_falls_behind_is_reported_with_its_cause() {
-        assert_eq!(overload(5, 100, Some(0.1), "--rate"), None);
+        assert_eq!(overload(None, Some(0.1), "--rate"), None);
         assert!(
-            overload(6, 100, None, "--rate")
-                .unwrap()
-                .contains("6 of 100 requests were never sent, because no client")
+            overload(
+                Some("6 of 100 requests were never sent".to_owned()),
+                None,
+                "--rate"
+            )
+            .unwrap()
+            .contains("6 of 100 requests were never sent, because no client")
         );
         assert!(
-            overload(0, 100, Some(0.9), "--rate")
+            overload(None, Some(0.9), "--rate")
                 .unwrap()
                 .contains("waited for a CPU for most of the load, so")
         );

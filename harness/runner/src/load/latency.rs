@@ -43,9 +43,9 @@ impl Latencies {
         }
     }
 
-    /// Takes an ok op into account: a read of the given mode, or an update. It counts from `due_ns`.
+    /// Takes an ok op into account: a read of the given mode, or an update. It waited for a client from `due_ns`.
     pub fn record(&mut self, read_mode: Option<usize>, due_ns: u64, invoked_ns: u64, completed_ns: u64) {
-        let latency_us = completed_ns.saturating_sub(due_ns) / NS_PER_US;
+        let latency_us = completed_ns.saturating_sub(invoked_ns) / NS_PER_US;
         self.all.saturating_record(latency_us);
         if let Some(read_mode) = read_mode {
             self.reads[read_mode].saturating_record(latency_us);
@@ -66,7 +66,7 @@ impl Latencies {
         quantiles(&self.reads[read_mode])
     }
 
-    /// How long requests waited for a free client, which their latencies contain.
+    /// How long requests waited for a free client. That is not part of their latencies.
     #[must_use]
     pub fn waits(&self) -> Quantiles {
         quantiles(&self.waits)
@@ -88,11 +88,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latency_counts_from_the_arrival() {
+    fn latency_excludes_the_wait_for_a_client() {
         let mut latencies = Latencies::new(2);
         latencies.record(Some(1), 1_000_000, 6_000_000, 8_000_000);
-        assert!((latencies.all().p50 - 7.0).abs() < 0.01);
-        assert!((latencies.reads(1).max - 7.0).abs() < 0.01);
+        assert!((latencies.all().p50 - 2.0).abs() < 0.01);
+        assert!((latencies.reads(1).max - 2.0).abs() < 0.01);
         assert!((latencies.waits().p99 - 5.0).abs() < 0.01);
         assert_eq!(latencies.reads(0), Quantiles::default());
     }

@@ -31,7 +31,8 @@ pub(crate) fn summarize(
     let warnings = cause
         .warnings
         .iter()
-        .filter(|it| !results.assessment.mentions(it));
+        .filter(|it| !results.assessment.mentions(it))
+        .chain(&results.load_warning);
     let warnings = warnings.map(|warning| paragraph(&format!("warning: {warning}"), 0, width));
     parts.extend(
         Some(findings)
