@@ -299,6 +299,8 @@ struct ClaimRow<'a> {
     reads: String,
     stale: String,
     per_million: String,
+    /// The reads of which that is the rate, unless those are all.
+    per_million_of: String,
     worst: String,
     p99: String,
     latency: [String; 2],
@@ -345,6 +347,18 @@ impl<'a> ClaimRow<'a> {
             reads: count(staleness.reads),
             stale: count(staleness.stale_reads),
             per_million: quantity(staleness.stale_per_million),
+            per_million_of: match staleness.load_reads {
+                Some(reads) if reads == staleness.reads => String::new(),
+                Some(reads) => {
+                    let stale = (staleness.stale_per_million * reads as f64 / 1e6).round();
+                    format!(
+                        "{} of {} before the final reads",
+                        count(stale as u64),
+                        count(reads)
+                    )
+                }
+                None => "before the final reads".to_owned(),
+            },
             worst: format!(
                 "{}, {}",
                 duration_ms(staleness.ms_behind_max),

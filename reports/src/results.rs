@@ -81,6 +81,9 @@ pub struct StalenessFigures {
     pub reads: u64,
     /// Reads that were provably stale.
     pub stale_reads: u64,
+    /// How many of the checked reads preceded the final reads, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_reads: Option<u64>,
     /// Stale reads per million reads of the load.
     pub stale_per_million: f64,
     /// Worst staleness, in versions of the key.

@@ -11,7 +11,7 @@ use super::bins::{Windows, latency_ms, moment_ns};
 use super::frame::{self, Entry, HEIGHT, PlotData};
 use super::mark::{Mark, Shape};
 use super::theme;
-use super::thin::{MAX_ORDINARY, Point, thin};
+use super::thin::{Point, thin};
 use crate::format;
 use crate::timeline::refused;
 
@@ -58,11 +58,9 @@ pub(super) fn scatter(data: &PlotData<'_>) -> Plot {
         )
     } else if shown.len() < all.len() {
         format!(
-            " The plot shows {0} of {1}: the slowest, all indeterminate ops, all rejected ops, and {2} \
-             others.",
+            " The plot shows {} of {}. Slow, indeterminate and rejected ops are omitted only where they overlap.",
             format::count(shown.len() as u64),
-            format::plural(all.len() as u64, "op", "ops"),
-            format::count(MAX_ORDINARY as u64),
+            format::plural(all.len() as u64, "completed op", "completed ops"),
         )
     } else {
         String::new()

@@ -50,6 +50,13 @@ fn draw(
     axis: impl Fn(f64) -> Axis,
 ) -> Plot {
     let points = points(data, value);
+    if !data.report.results.has_staleness() {
+        return Plot::empty(
+            name,
+            title,
+            "Staleness was not measured: that needs successful reads of registers.",
+        );
+    }
     if points.is_empty() {
         return Plot::empty(name, title, "No read was provably stale.");
     }

@@ -17,7 +17,7 @@ pub(super) struct Point<C> {
 }
 
 /// The maximum number of ordinary points drawn.
-pub(super) const MAX_ORDINARY: usize = 4_000;
+const MAX_ORDINARY: usize = 4_000;
 /// If more points than this must stay visible, overlapping ones are merged.
 const MAX_KEPT: usize = 6_000;
 /// The finest cell, as a share of the plot's width and height.

@@ -38,6 +38,7 @@ pub fn figures(staleness: &Staleness) -> StalenessFigures {
     StalenessFigures {
         reads: summary.reads,
         stale_reads: summary.stale_reads,
+        load_reads: None,
         stale_per_million: summary.stale_per_million,
         versions_behind_max: summary.versions_behind_max,
         versions_behind_p99: summary.versions_behind_p99,
@@ -53,6 +54,7 @@ pub fn figures(staleness: &Staleness) -> StalenessFigures {
 
 /// Sets the rate and the percentiles to those of the reads of the load. The final reads may outnumber them, and follow recovery.
 pub fn set_rates(figures: &mut StalenessFigures, of_load: &StalenessSummary) {
+    figures.load_reads = Some(of_load.reads);
     figures.stale_per_million = of_load.stale_per_million;
     figures.versions_behind_p99 = of_load.versions_behind_p99;
     figures.ms_behind_p99 = of_load.ms_behind_p99;

@@ -1,7 +1,7 @@
 //! The verdict of a comparison, and the sentence that says how far it can be trusted.
 
 use splitbrain_reports::comparison::SystemResult;
-use splitbrain_reports::comparison::{Comparison, Run};
+use splitbrain_reports::comparison::{Comparison, Outcome, Run, Scenario};
 use splitbrain_reports::results::RunVerdict;
 
 use super::scenarios::Column;
@@ -90,13 +90,20 @@ fn verdict_among(
 
 /// The rest of that sentence: what was not tested, and how many runs `overloaded` the host.
 pub(super) fn qualifications(comparison: &Comparison, overloaded: usize) -> String {
-    let untested = comparison.gaps().count() as u64;
+    let is_shown = |scenario: &Scenario| comparison.columns().any(|it| it.name == scenario.name);
+    let (cells, figures): (Vec<_>, Vec<_>) = comparison
+        .gaps()
+        .partition(|(scenario, cell, _)| cell.outcome == Outcome::NotTested && is_shown(scenario));
+    let untested = [(cells.len(), "cell"), (figures.len(), "measurement")]
+        .into_iter()
+        .filter(|(count, _)| *count > 0);
+    let untested = Vec::from_iter(untested.map(|(count, what)| output::plural(count as u64, what)));
     let mut runs = comparison
         .runs
         .iter()
         .chain(comparison.scenarios.iter().flat_map(|it| &it.runs));
-    let mut text = match untested {
-        1.. => format!("; not tested: {}", output::plural(untested, "cell")),
+    let mut text = match untested.len() {
+        1.. => format!("; not tested: {}", untested.join(" and ")),
         0 if comparison.verdict != RunVerdict::Pass => String::new(),
         0 if runs.clone().all(|it| it.faults_scheduled == 0) => {
             let has_one_node = comparison.settings.iter().any(|it| it.voters + it.observers == 1);

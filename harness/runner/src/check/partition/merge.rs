@@ -87,6 +87,7 @@ impl Lags {
         // The staleness of some reads may be unknown.
         let measured = self.reads.min(figures.reads);
         let stale: u64 = self.histograms[0].values().sum();
+        figures.load_reads = Some(measured);
         figures.stale_per_million = 1e6 * stale as f64 / measured.max(1) as f64;
         let [versions, ms] = self.histograms.each_ref().map(|counts| {
             let mut reads = 0;
@@ -106,6 +107,7 @@ fn figures(a: &StalenessFigures, b: &StalenessFigures) -> StalenessFigures {
     StalenessFigures {
         reads,
         stale_reads,
+        load_reads: None,
         stale_per_million: 1e6 * stale_reads as f64 / reads.max(1) as f64,
         versions_behind_max: a.versions_behind_max.max(b.versions_behind_max),
         versions_behind_p99: a.versions_behind_p99.max(b.versions_behind_p99),
