@@ -7,7 +7,7 @@ use crate::assets;
 use crate::counterexample::CounterexampleView;
 use crate::event_log::{Cause, Excerpt};
 use crate::format::{count, duration_ms, moment, plural, quantity};
-use crate::plots::{self, plot_run};
+use crate::plots::{self, Plot};
 use crate::report::{RunData, TimeRange};
 use crate::results::{
     Claim, ClaimVerdict, FaultRecord, RunResults, RunVerdict, StalenessFigures, SystemError,
@@ -16,7 +16,7 @@ use crate::timeline::{self, Selection};
 
 /// The page of a run: one HTML document that fetches nothing and runs no script but its own.
 #[must_use]
-pub fn render_run(report: &RunData<'_>, cause: &Cause, log: &Excerpt) -> String {
+pub fn render_run(report: &RunData<'_>, plots: &[Plot], cause: &Cause, log: &Excerpt) -> String {
     if report.results.is_of_ended_system() && report.history.ops.is_empty() {
         return ended_page(report);
     }
@@ -46,7 +46,7 @@ pub fn render_run(report: &RunData<'_>, cause: &Cause, log: &Excerpt) -> String 
         log_omitted: log.omitted,
         messages_json: crate::messages::json(report, span),
         shown: shown(&selection, report.ops()),
-        plots: plot_run(report).into_iter().map(PlotView::new).collect(),
+        plots: plots.iter().cloned().map(PlotView::new).collect(),
         faults: results
             .faults
             .iter()
@@ -411,16 +411,19 @@ pub(crate) struct PlotView {
     pub(crate) name: &'static str,
     pub(crate) title: &'static str,
     pub(crate) caption: String,
-    /// Empty if there is no data to plot.
+    /// The wide and the narrow drawing, of which the style sheet shows one. Empty if there is no data to plot.
     pub(crate) svg: String,
 }
 
 impl PlotView {
-    pub(crate) fn new(plot: plots::Plot) -> Self {
+    pub(crate) fn new(plot: Plot) -> Self {
         Self {
             name: plot.name,
             title: plot.title,
-            svg: plots::for_page(&plot.svg),
+            svg: match plot.empty {
+                true => String::new(),
+                false => plots::for_page(&plot.svg) + &plots::for_page(&plot.narrow_svg),
+            },
             caption: plot.caption,
         }
     }

@@ -264,7 +264,7 @@ fn dates(nights: &[&str]) -> Axis {
     }
 }
 
-fn draw(nights: &[&str], y: Axis, lines: &[Line<'_>]) -> String {
+fn draw(nights: &[&str], y: Axis, lines: &[Line<'_>]) -> frame::Drawing {
     let legend: Vec<Entry> = lines
         .iter()
         .map(|line| Entry::new(line.shape, line.colour, line.text))

@@ -13,21 +13,23 @@ use crate::report::{RunData, TimeRange};
 
 /// The default width of a plot, in pixels. The page scales it.
 pub(super) const WIDTH: u32 = 960;
+/// The width of its variant for narrow windows.
+const NARROW_WIDTH: u32 = 380;
 /// The default height of a plot, in pixels.
 pub(super) const HEIGHT: u32 = 300;
 /// Room for the labels of the values.
 const LEFT: u32 = 76;
 const RIGHT: u32 = 14;
-const LEGEND_HEIGHT: i32 = 26;
+const LEGEND_HEIGHT: i32 = 22;
 const AXIS_HEIGHT: u32 = 26;
 const TEXT: f64 = 12.0;
 /// The average advance of a character of the legend, in pixels.
 const ADVANCE: f64 = 6.6;
-/// The size of a fault's name, and the average advance of its characters.
+/// The size of a fault's name.
 const SMALL: f64 = 10.0;
-const SMALL_ADVANCE: f64 = 5.6;
-/// Room above the plot for the faults' names.
-const NAMES_HEIGHT: i32 = 14;
+/// The room above a plot, and the height of a lane of faults in it.
+const TOP: i32 = 10;
+const LANE_HEIGHT: i32 = 13;
 
 pub(super) type Backend<'b> = SVGBackend<'b>;
 pub(super) type Chart<'a, 'b> = ChartContext<'a, Backend<'b>, Cartesian2d<Axis, Axis>>;
@@ -58,7 +60,14 @@ impl Entry {
     }
 }
 
+/// A plot as two SVG documents.
+pub(super) struct Drawing {
+    pub(super) wide: String,
+    pub(super) narrow: String,
+}
+
 /// The size, margins and axes of a plot.
+#[derive(Clone)]
 pub(super) struct Sheet {
     pub(super) width: u32,
     pub(super) height: u32,
@@ -81,15 +90,38 @@ impl Sheet {
             y,
         }
     }
+
+    /// The same for a narrow window, with as many labels as fit.
+    fn narrow(&self) -> Self {
+        let mut x = self.x.clone();
+        let longest = x
+            .ticks
+            .iter()
+            .map(|(_, label)| label.chars().count())
+            .max()
+            .unwrap_or(0);
+        let needed = x.ticks.len() as f64 * (longest as f64 * ADVANCE + 10.0);
+        let room = f64::from(NARROW_WIDTH.saturating_sub(self.left + self.right).max(1));
+        x.ticks = x
+            .ticks
+            .into_iter()
+            .step_by((needed / room).ceil().max(1.0) as usize)
+            .collect();
+        Self {
+            width: NARROW_WIDTH,
+            x,
+            ..self.clone()
+        }
+    }
 }
 
 /// Draws axes and legend, and whatever `series` draws.
 pub(super) fn draw_on(
     sheet: &Sheet,
     legend: &[Entry],
-    series: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
-) -> String {
-    svg(|svg| try_draw(svg, sheet, legend, Box::new(|_| Ok(())), Box::new(series)))
+    series: impl Fn(&mut Chart<'_, '_>) -> DrawResult,
+) -> Drawing {
+    drawing(sheet, legend, &[], &series)
 }
 
 /// Draws the frame of a run's plot, and into it whatever `series` draws.
@@ -98,57 +130,85 @@ pub(super) fn draw(
     height: u32,
     axis: &Axis,
     legend: &[Entry],
-    series: impl FnOnce(&mut Chart<'_, '_>) -> DrawResult,
-) -> String {
+    series: impl Fn(&mut Chart<'_, '_>) -> DrawResult,
+) -> Drawing {
     let time = Axis::time(data.span.length_seconds());
     let sheet = Sheet {
-        right: RIGHT,
+        right: 3 * RIGHT / 2,
         ..Sheet::new(height, time, axis.clone())
     };
-    let mut legend: Vec<Entry> = legend.to_vec();
-    if !data.bands.is_empty() {
-        legend.push(Entry::new(Shape::Area, theme::FAULT, "fault active"));
-    }
-    let bands = |chart: &mut Chart<'_, '_>| draw_bands(chart, data, axis);
-    svg(|svg| try_draw(svg, &sheet, &legend, Box::new(bands), Box::new(series)))
+    drawing(&sheet, legend, &lanes(data), &series)
 }
 
-/// The SVG that `draw` writes, or one with its error message.
-fn svg(draw: impl FnOnce(&mut String) -> DrawResult) -> String {
-    let mut svg = String::new();
-    match draw(&mut svg) {
-        Ok(()) => svg,
-        Err(error) => message(&format!("this plot could not be rendered: {error}")),
-    }
+/// The faults of one type, as intervals in seconds.
+struct Lane<'a> {
+    kind: &'a str,
+    intervals: Vec<(f64, f64)>,
 }
 
-/// Draws into a chart. It is boxed so that the frame is compiled once.
-type Layer<'a> = Box<dyn FnOnce(&mut Chart<'_, '_>) -> DrawResult + 'a>;
+fn lanes<'a>(data: &PlotData<'a>) -> Vec<Lane<'a>> {
+    let (seconds, mut lanes) = (data.span.length_seconds(), Vec::<Lane<'a>>::new());
+    for band in data.bands {
+        let start = data.span.seconds(band.start_ns).clamp(0.0, seconds);
+        let stop = band
+            .stop_ns
+            .map_or(seconds, |at| data.span.seconds(at))
+            .clamp(start, seconds);
+        match lanes.iter_mut().find(|lane| lane.kind == band.kind) {
+            Some(lane) => lane.intervals.push((start, stop)),
+            None => lanes.push(Lane {
+                kind: &band.kind,
+                intervals: vec![(start, stop)],
+            }),
+        }
+    }
+    lanes
+}
+
+/// Draws into a chart. It is not generic, so that the frame is compiled once.
+type Layer<'a> = &'a dyn Fn(&mut Chart<'_, '_>) -> DrawResult;
+
+fn drawing(sheet: &Sheet, legend: &[Entry], lanes: &[Lane<'_>], series: Layer<'_>) -> Drawing {
+    let svg = |sheet: &Sheet| {
+        let mut svg = String::new();
+        match try_draw(&mut svg, sheet, legend, lanes, series) {
+            Ok(()) => svg,
+            Err(error) => message(&format!("this plot could not be rendered: {error}")),
+        }
+    };
+    Drawing {
+        wide: svg(sheet),
+        narrow: svg(&sheet.narrow()),
+    }
+}
 
 fn try_draw(
     svg: &mut String,
     sheet: &Sheet,
     legend: &[Entry],
-    beneath: Layer<'_>,
+    lanes: &[Lane<'_>],
     series: Layer<'_>,
 ) -> DrawResult {
-    let rows = legend_rows(legend, sheet.width);
+    let indent = if sheet.width == NARROW_WIDTH { 0 } else { LEFT };
+    let rows = legend_rows(legend, sheet.width - indent);
     let legend_height = LEGEND_HEIGHT * rows.len() as i32;
-    let size = (sheet.width, sheet.height + legend_height as u32);
-    let root = SVGBackend::with_string(svg, size).into_drawing_area();
+    let top = legend_height + LANE_HEIGHT * lanes.len() as i32;
+    let root = SVGBackend::with_string(svg, (sheet.width, sheet.height + top as u32)).into_drawing_area();
     root.fill(&theme::PAPER)?;
     for (at, row) in rows.iter().enumerate() {
-        draw_legend(&root, row, LEGEND_HEIGHT * at as i32)?;
+        draw_legend(&root, row, (indent, LEGEND_HEIGHT * at as i32))?;
     }
-    let (_, body) = root.split_vertically(legend_height);
+    let (_, body) = root.split_vertically(top);
     let labels = (sheet.x.ticks.len(), sheet.y.ticks.len());
     let mut chart = ChartBuilder::on(&body)
-        .margin_top(NAMES_HEIGHT)
+        .margin_top(TOP)
         .margin_right(sheet.right)
         .x_label_area_size(AXIS_HEIGHT)
         .y_label_area_size(sheet.left)
         .build_cartesian_2d(sheet.x.clone(), sheet.y.clone())?;
-    beneath(&mut chart)?;
+    for (at, lane) in (0..).zip(lanes) {
+        draw_lane(&root, &chart, sheet, lane, legend_height + LANE_HEIGHT * at)?;
+    }
     chart
         .configure_mesh()
         .disable_x_mesh()
@@ -164,42 +224,45 @@ fn try_draw(
     Ok(())
 }
 
-/// Shades the intervals in which faults were active, and labels each with its kind if there is room.
-fn draw_bands(chart: &mut Chart<'_, '_>, data: &PlotData<'_>, axis: &Axis) -> DrawResult {
-    let seconds = data.span.length_seconds();
-    let mut named_up_to = 0.0;
-    for band in data.bands {
-        let start = data.span.seconds(band.start_ns).clamp(0.0, seconds);
-        let stop = band
-            .stop_ns
-            .map_or(seconds, |at| data.span.seconds(at))
-            .clamp(start, seconds);
-        // A fault too short to see is widened to the width of a line.
-        let stop = stop.max((start + seconds / 800.0).min(seconds));
-        let corners = [(start, axis.low), (stop, axis.high)];
-        chart.draw_series([Rectangle::new(corners, theme::FAULT.mix(0.16).filled())])?;
-        let edge = PathElement::new(vec![(start, axis.low), (start, axis.high)], theme::FAULT.mix(0.5));
-        chart.draw_series([edge])?;
-        let width =
-            band.kind.chars().count() as f64 * SMALL_ADVANCE * seconds / f64::from(WIDTH - LEFT - RIGHT);
-        if start + width <= stop && start >= named_up_to {
-            let style = theme::text(SMALL, &theme::MUTED).pos(Pos::new(HPos::Left, VPos::Bottom));
-            chart.draw_series([Text::new(band.kind.clone(), (start, axis.high), style)])?;
-            named_up_to = start + width;
-        }
+/// Draws the name of a type of fault and a bar for each of its faults, and shades the plot below those.
+fn draw_lane<'b>(
+    root: &DrawingArea<Backend<'b>, plotters::coord::Shift>,
+    chart: &Chart<'_, 'b>,
+    sheet: &Sheet,
+    lane: &Lane<'_>,
+    top: i32,
+) -> DrawResult {
+    let style = theme::text(SMALL, &theme::INK).pos(Pos::new(HPos::Right, VPos::Center));
+    root.draw(&Text::new(
+        lane.kind,
+        (sheet.left as i32 - 6, top + LANE_HEIGHT / 2),
+        style,
+    ))?;
+    for (start, stop) in &lane.intervals {
+        let (left, high) = chart.backend_coord(&(*start, sheet.y.high));
+        let (right, low) = chart.backend_coord(&(*stop, sheet.y.low));
+        // A fault too short to see is widened.
+        let right = right.max(left + 2);
+        root.draw(&Rectangle::new(
+            [(left, top + 3), (right, top + LANE_HEIGHT - 3)],
+            theme::FAULT.filled(),
+        ))?;
+        root.draw(&Rectangle::new(
+            [(left, high), (right, low)],
+            theme::FAULT.mix(0.16).filled(),
+        ))?;
     }
     Ok(())
 }
 
 /// Breaks the legend into rows that fit the plot's width.
 fn legend_rows(legend: &[Entry], available: u32) -> Vec<Vec<&Entry>> {
-    let mut rows = vec![Vec::new()];
-    let mut taken = f64::from(LEFT);
+    let (mut rows, mut taken) = (vec![Vec::new()], 0.0);
     for entry in legend {
         let width = entry_width(&entry.text);
         if taken + width > f64::from(available) && rows.last().is_some_and(|row| !row.is_empty()) {
             rows.push(Vec::new());
-            taken = f64::from(LEFT);
+            taken = 0.0;
         }
         taken += width;
         if let Some(row) = rows.last_mut() {
@@ -216,11 +279,11 @@ fn entry_width(text: &str) -> f64 {
 fn draw_legend<'b>(
     root: &DrawingArea<Backend<'b>, plotters::coord::Shift>,
     row: &[&Entry],
-    top: i32,
+    (left, top): (u32, i32),
 ) -> DrawResult {
     let style = theme::text(TEXT, &theme::INK).pos(Pos::new(HPos::Left, VPos::Center));
     let middle = top + LEGEND_HEIGHT / 2;
-    let mut x = f64::from(LEFT);
+    let mut x = f64::from(left);
     for Entry { shape, colour, text } in row {
         let at = (x as i32 + 6, middle);
         root.draw(&Mark {

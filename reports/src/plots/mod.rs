@@ -32,17 +32,20 @@ pub struct Plot {
     pub caption: String,
     /// A complete SVG document, with fixed colors on a white background.
     pub svg: String,
+    /// The same for a narrow window. It is empty if there was no data.
+    pub narrow_svg: String,
     /// Whether there was no data. The SVG then contains only a message.
     pub empty: bool,
 }
 
 impl Plot {
-    fn drawn(name: &'static str, title: &'static str, caption: String, svg: String) -> Self {
+    fn drawn(name: &'static str, title: &'static str, caption: String, drawing: frame::Drawing) -> Self {
         Self {
             name,
             title,
             caption,
-            svg,
+            svg: drawing.wide,
+            narrow_svg: drawing.narrow,
             empty: false,
         }
     }
@@ -53,6 +56,7 @@ impl Plot {
             title,
             caption: caption.into(),
             svg: frame::message(caption),
+            narrow_svg: String::new(),
             empty: true,
         }
     }

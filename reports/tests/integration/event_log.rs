@@ -28,7 +28,7 @@ fn the_log_opens_at_the_anomaly_is_searchable_and_follows_the_timeline() {
     cause.warnings.push(MARKUP.to_owned());
     let dir = tempfile::tempdir().unwrap();
     let page = dir.path().join("report.html");
-    std::fs::write(&page, render_run(&run.report(), &cause, &log)).unwrap();
+    std::fs::write(&page, render_run(&run.report(), &[], &cause, &log)).unwrap();
 
     let mut browser = browser::start(1280, 900);
     browser.open_file(&page, "window.timeline && window.timeline.layout");

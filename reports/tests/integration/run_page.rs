@@ -223,18 +223,27 @@ fn empty_run_gives_a_page_and_plots() {
 }
 
 #[test]
-fn plots_shade_every_fault() {
+fn plots_label_every_fault_in_both_widths() {
     let run = sample_run::run(1, 5_000);
     for plot in plot_run(&run.report()) {
-        // Once in the legend, twice for each fault: its shade and its edge.
-        let marks = plot.svg.matches("\"#6F5B8C\"").count();
-        assert_eq!(marks, 1 + 2 * run.results.faults.len(), "{}", plot.name);
-        assert!(plot.svg.contains("fault active"), "{}", plot.name);
-        assert!(
-            plot.svg.matches("\npartition\n").count() >= 2,
-            "wide bands are named in {}",
-            plot.name
-        );
+        assert!(plot.narrow_svg.starts_with("<svg width=\"380\""), "{}", plot.name);
+        for svg in [&plot.svg, &plot.narrow_svg] {
+            // Each has a bar and a shade.
+            assert_eq!(
+                svg.matches("\"#6F5B8C\"").count(),
+                2 * run.results.faults.len(),
+                "{}",
+                plot.name
+            );
+            for fault in &run.results.faults {
+                assert!(
+                    svg.contains(&format!("\n{}\n", fault.kind)),
+                    "{} in {}",
+                    fault.kind,
+                    plot.name
+                );
+            }
+        }
     }
 }
 

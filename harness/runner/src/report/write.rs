@@ -132,8 +132,12 @@ pub(crate) fn store_report(
         logs: &folder.node_logs(&plan.all_nodes()),
         ..RunData::new(results, routed.as_ref().unwrap_or(&run.operations))
     };
-    RunDirectory::write(&folder.report(), render_run(&report, &cause, &log).as_bytes())?;
-    for plot in plot_run(&report) {
+    let plots = plot_run(&report);
+    RunDirectory::write(
+        &folder.report(),
+        render_run(&report, &plots, &cause, &log).as_bytes(),
+    )?;
+    for plot in plots {
         RunDirectory::write(
             &folder.plots().join(format!("{}.svg", plot.name)),
             plot.svg.as_bytes(),

@@ -34,7 +34,7 @@ pub(crate) fn plots(modes: &[Mode<'_>]) -> Vec<Plot> {
     .collect()
 }
 
-fn draw(modes: &[Mode<'_>], role: Role) -> Option<String> {
+fn draw(modes: &[Mode<'_>], role: Role) -> Option<frame::Drawing> {
     let (mut lines, mut legend, mut seconds) = (Vec::new(), Vec::new(), 0.0_f64);
     for (row, mode) in modes.iter().enumerate() {
         let mut isolations = mode.isolations.iter();

@@ -1,17 +1,22 @@
 //! The plot of read latency against maximum staleness.
 
+use std::ops::Range;
+
 use plotters::prelude::*;
 
 use super::super::Plot;
 use super::super::axis::{Axis, decade};
 use super::super::frame::{self, Entry, HEIGHT};
 use super::super::mark::Mark;
+use super::super::theme;
 use super::{entry, style};
 use crate::comparison::{Row, Setting};
 use crate::format;
 
 const NAME: &str = "latency-against-staleness";
 const TITLE: &str = "Latency versus staleness";
+/// Room for the label of the band, in pixels.
+const LEFT: u32 = 88;
 
 /// A mark for each row: from the median latency, a line to its 99th percentile.
 pub(super) fn plot(setting: &Setting) -> Plot {
@@ -34,19 +39,25 @@ pub(super) fn plot(setting: &Setting) -> Plot {
     );
     let worst = |row: &Row| Some(row.staleness.ms_behind_max).filter(|ms| *ms > 0.0);
     let stale = || rows.iter().filter_map(|(_, row)| worst(row));
-    let (y, floor) = axis(stale().fold(f64::INFINITY, f64::min), stale().fold(0.0, f64::max));
+    let (y, band) = axis(stale().fold(f64::INFINITY, f64::min), stale().fold(0.0, f64::max));
     let fresh: Vec<usize> = rows
         .iter()
         .filter(|(_, row)| worst(row).is_none())
         .map(|(at, _)| *at)
         .collect();
     let legend: Vec<Entry> = rows.iter().map(|(at, row)| entry(*at, row)).collect();
-    let svg = frame::draw_on(&frame::Sheet::new(HEIGHT, x, y), &legend, |chart| {
+    let sheet = frame::Sheet {
+        left: LEFT,
+        ..frame::Sheet::new(HEIGHT, x, y)
+    };
+    let svg = frame::draw_on(&sheet, &legend, |chart| {
+        let corners = [(sheet.x.low, band.start), (sheet.x.high, band.end)];
+        chart.draw_series([Rectangle::new(corners, theme::GRID.filled())])?;
         for (at, row) in &rows {
             let (shape, colour) = style(*at);
             let height = worst(row).map_or_else(
                 // Rows without stale reads are stacked in a separate band.
-                || floor + place(&fresh, *at) * 0.8 + 0.1,
+                || band.start + place(&fresh, *at) * (band.end - band.start),
                 decade,
             );
             let [p50, p99] = [row.read_latency_ms.p50, row.read_latency_ms.p99].map(decade);
@@ -65,28 +76,44 @@ pub(super) fn plot(setting: &Setting) -> Plot {
     });
     let caption =
         "Horizontal axis: latency of ok reads, from the median (the mark) to the 99th percentile (the end \
-         of the line). Vertical axis: maximum staleness. Read modes without stale reads are in the lowest \
-         band."
+         of the line). Vertical axis: maximum staleness. The read modes in the shaded band had no stale \
+         read; their height has no meaning."
             .to_owned();
     Plot::drawn(NAME, TITLE, caption, svg)
 }
 
-/// A logarithmic axis of milliseconds above a band for rows without stale reads, and the start of that band.
-fn axis(low_ms: f64, high_ms: f64) -> (Axis, f64) {
+/// A logarithmic axis of milliseconds above a band for rows without stale reads, and that band.
+fn axis(low_ms: f64, high_ms: f64) -> (Axis, Range<f64>) {
     let (low_ms, high_ms) = if low_ms.is_finite() {
         (low_ms, high_ms)
     } else {
         (1.0, 10.0)
     };
     let mut axis = Axis::decades(low_ms, high_ms, format::duration_ms);
-    axis.low -= 1.0;
-    axis.ticks.insert(0, (axis.low, "never".into()));
-    let floor = axis.low;
-    (axis, floor)
+    let height = 0.4 * (axis.high - axis.low);
+    let band = axis.low - 1.3 * height..axis.low - 0.3 * height;
+    axis.low = band.start;
+    axis.ticks
+        .insert(0, (band.start.midpoint(band.end), "never stale".into()));
+    (axis, band)
 }
 
 /// The relative position of the row `at` in `rows`, from 0 to 1.
 fn place(rows: &[usize], at: usize) -> f64 {
     let number = rows.iter().position(|row| *row == at).unwrap_or(0);
-    number as f64 / rows.len().max(1) as f64
+    (number as f64 + 0.5) / rows.len().max(1) as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_band_of_fresh_modes_lies_below_every_time() {
+        let (axis, band) = axis(600.0, 5_000.0);
+        let [(label_at, label), (first_time_at, _), ..] = &axis.ticks[..] else {
+            panic!("{axis:?}")
+        };
+        assert!(label == "never stale" && band.contains(label_at) && band.end < *first_time_at);
+    }
 }

@@ -29,7 +29,12 @@ const MODES: [&str; 3] = ["read-index", "leader-local", "follower-local"];
 
 /// The page of a run without a cause or a log.
 pub fn run_page(run: &RunData<'_>) -> String {
-    render_run(run, &Cause::default(), &Excerpt::default())
+    render_run(
+        run,
+        &splitbrain_reports::plot_run(run),
+        &Cause::default(),
+        &Excerpt::default(),
+    )
 }
 
 /// Everything that a [`RunData`] borrows.
