@@ -79,16 +79,23 @@ class Timeline extends Stage {
     history.replaceState(null, '', hash === '' ? '#' : hash);
   }
 
-  /** Takes up what the hash says. Hashes without `=` are anchors of the page. */
+  /** Restores the state in the hash. A hash without `=` is an anchor, which may be that of a counterexample. */
   restore() {
-    const state = new URLSearchParams(location.hash.includes('=') ? location.hash.slice(1) : '');
+    const hash = location.hash.slice(1), isState = hash.includes('=');
+    const state = new URLSearchParams(isState ? hash : document.getElementById(hash)?.dataset.selection ?? '');
     this.filters.restore(state);
     this.folds.restore(state.get('folded'));
     this.resize();
     const window = /^(\d{1,15})-(\d{1,15})$/.exec(state.get('t') ?? '');
     if (window && Number(window[1]) < Number(window[2])) this.view.set(Number(window[1]), Number(window[2]));
     const row = state.has('op') ? this.ops.index.indexOf(Number(state.get('op'))) : -1;
-    if (row >= 0) this.select(row, false);
+    if (row >= 0) this.select(row, state.has('ops'));
+    if (state.has('ops')) {
+      const members = state.get('ops').split(',').map((index) => this.ops.index.indexOf(Number(index))).filter((each) => each >= 0);
+      if (row >= 0) this.showAll(members);
+      else Details.fill(this.panel, [['Op', `${state.get('op')} is not among the ops of this page; see history.jsonl`]], 'Selected op');
+      if (isState) document.getElementById('timeline').scrollIntoView();
+    }
     this.changed();
   }
 
@@ -107,13 +114,16 @@ class Timeline extends Stage {
     this.select(next, true);
   }
 
-  /** To the culprit, with the whole counterexample in view if its ops can still be told apart then. */
-  toViolation() {
-    const { data, ops, view } = this;
-    this.jump(data.culprits);
-    const from = Math.min(...data.members.map((row) => ops.start[row]));
-    const to = Math.max(...data.members.map((row) => ops.end[row]));
-    if (this.selected !== null && to - from < 250000) view.set(from - (to - from) / 8, to + (to - from) / 8);
+    toViolation() {
+    this.jump(this.data.culprits);
+    if (this.selected !== null) this.showAll(this.data.members);
+  }
+
+  /** Shows all ops of a counterexample, if they can still be distinguished then. */
+  showAll(rows) {
+    const from = Math.min(...rows.map((row) => this.ops.start[row]));
+    const to = Math.max(...rows.map((row) => this.ops.end[row]));
+    if (rows.length > 0 && to - from < 250000) this.view.set(from - (to - from) / 8, to + (to - from) / 8);
   }
 
   /** What lies under a place of the canvas: of ops that share it, the one that matters most. */

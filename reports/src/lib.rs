@@ -21,6 +21,7 @@ pub mod comparison;
 mod counterexample;
 pub mod event_log;
 mod faults;
+mod findings;
 mod format;
 mod groups;
 pub mod hunt;

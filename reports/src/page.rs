@@ -4,8 +4,8 @@ use askama::Template;
 use serde::Serialize;
 
 use crate::assets;
-use crate::counterexample::CounterexampleView;
 use crate::event_log::{Cause, Excerpt};
+use crate::findings::{self, Block, FindingView};
 use crate::format::{count, duration_ms, moment, plural, quantity};
 use crate::plots::{self, Plot};
 use crate::report::{RunData, TimeRange};
@@ -25,6 +25,7 @@ pub fn render_run(report: &RunData<'_>, plots: &[Plot], cause: &Cause, log: &Exc
     let span = report.span();
     let results = report.results;
     let claims: Vec<ClaimRow<'_>> = results.history_claims().map(ClaimRow::new).collect();
+    let counterexamples = findings::counterexamples(report);
     let page = RunPage {
         policy: assets::policy(&assets::SCRIPTS, &assets::STYLES),
         styles: &assets::STYLES,
@@ -36,10 +37,8 @@ pub fn render_run(report: &RunData<'_>, plots: &[Plot], cause: &Cause, log: &Exc
         has_atomicity: claims.iter().any(|row| !row.atomicity.is_empty()),
         has_staleness: results.has_staleness(),
         claims,
-        counterexample: results
-            .counterexample
-            .as_ref()
-            .map(|found| CounterexampleView::new(found, span)),
+        findings: findings::findings(results),
+        counterexamples: counterexamples.iter().map(|it| Block::new(report, it)).collect(),
         timeline_json: json_for_script(&data),
         cause,
         log_json: log.json(cause, span),
@@ -73,7 +72,8 @@ struct RunPage<'a> {
     has_atomicity: bool,
     /// Whether staleness was measured, which is possible only for registers.
     has_staleness: bool,
-    counterexample: Option<CounterexampleView<'a>>,
+    findings: Vec<FindingView<'a>>,
+    counterexamples: Vec<Block<'a>>,
     timeline_json: String,
     messages_json: Option<String>,
     cause: &'a Cause,

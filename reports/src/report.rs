@@ -52,6 +52,8 @@ pub struct RunData<'a> {
     pub concurrency: u64,
     /// The configuration of the run, name and value, in the order to be shown.
     pub configuration: &'a [(String, String)],
+    /// What the system offers, but the run did not use, a sentence each.
+    pub untested: &'a [String],
     /// The log files of the nodes, as paths relative to the page.
     pub logs: &'a [String],
     /// The page of the campaign that the run belongs to, relative to this one.
@@ -78,6 +80,7 @@ impl<'a> RunData<'a> {
             staleness: &[],
             concurrency: 0,
             configuration: &[],
+            untested: &[],
             logs: &[],
             dashboard: None,
         }

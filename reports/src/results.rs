@@ -462,6 +462,13 @@ impl RunResults {
         self.error_of_system().is_some()
     }
 
+    /// An earlier node among [`Self::ended`] that has the same last lines as this one.
+    #[must_use]
+    pub fn first_with_lines_of(&self, node: &EndedNode) -> Option<&str> {
+        let first = self.ended.iter().find(|it| it.last_lines == node.last_lines)?;
+        (!std::ptr::eq(first, node) && !node.last_lines.is_empty()).then_some(&first.node)
+    }
+
     /// The number of failovers and their duration, in a line; `None` if the system has no leader.
     #[must_use]
     pub fn failovers_in_words(&self) -> Option<String> {

@@ -81,7 +81,10 @@ impl<'a> CellView<'a> {
             drawing: counterexample::draw(&example.ops, span, shows)
                 .unwrap_or_default()
                 .0,
-            run: example.report.as_deref().map(href),
+            run: example
+                .report
+                .as_deref()
+                .map(|it| format!("{}#{}", href(it), counterexample::selection(&example.ops))),
         });
         Self {
             cell,

@@ -293,7 +293,10 @@ impl<'a> ExampleView<'a> {
             glyph: shows.glyph(),
             example,
             drawing,
-            href: example.report.as_deref().map(href),
+            href: example
+                .report
+                .as_deref()
+                .map(|it| format!("{}#{}", href(it), counterexample::selection(&example.ops))),
         }
     }
 }

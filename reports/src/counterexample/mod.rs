@@ -54,6 +54,7 @@ pub(crate) struct CounterexampleView<'a> {
     pub(crate) found: &'a Counterexample,
     /// Its key and read mode.
     pub(crate) about: String,
+    pub(crate) selection: String,
     pub(crate) drawing: String,
     pub(crate) cycle: Option<String>,
     /// Ops that the drawing leaves out.
@@ -96,12 +97,20 @@ impl<'a> CounterexampleView<'a> {
         Self {
             found,
             about: about(found),
+            selection: selection(found),
             drawing,
             cycle: cycle::draw(&found.cycle),
             undrawn: found.ops.len() - drawn,
             rows: found.ops.iter().map(row).collect(),
         }
     }
+}
+
+/// The part of a URL that selects the operations of a counterexample in the timeline of their run.
+pub(crate) fn selection(found: &Counterexample) -> String {
+    let culprit = found.ops.iter().max_by_key(|op| (op.culprit, op.end_ns));
+    let all = Vec::from_iter(found.ops.iter().map(|op| op.index.to_string())).join(",");
+    culprit.map_or_else(String::new, |op| format!("op={}&ops={all}", op.index))
 }
 
 /// "Key 3, read mode log".

@@ -129,7 +129,8 @@ fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
         .copied()
         .filter(|&at| !report.history.ops[at].is_read())
         .collect();
-    let mut rows = BTreeSet::new();
+    let shown = report.results.claims.iter().flat_map(|claim| &claim.shown_by);
+    let mut rows = BTreeSet::from_iter(shown.filter_map(|op| report.history.position(op.index)));
     for op in &counterexample.ops {
         let Some(at) = report.history.position(op.index) else {
             continue;

@@ -4,8 +4,9 @@ use splitbrain_check::Operation;
 use splitbrain_checker::history::{
     Action, Key, NodeName, Op, OpIndex, Outcome, ProcessId, ReadModeId, Value, Version,
 };
+use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::plot_run;
-use splitbrain_reports::results::{Answered, EndedNode, RunVerdict};
+use splitbrain_reports::results::{Answered, Claim, ClaimVerdict, EndedNode, RunVerdict};
 
 use crate::sample_run;
 use crate::sample_run::run_page;
@@ -133,8 +134,8 @@ fn verdict_comes_first_with_its_glyph_seed_and_command() {
         assert!(header.contains(&format!(">{glyph}<")), "{verdict}");
         assert!(header.contains("seed <strong>42</strong>") && header.contains("--seed 42"));
         let order = [
+            "id=\"findings\"",
             "id=\"claims\"",
-            "id=\"counterexample\"",
             "id=\"timeline\"",
             "id=\"plots\"",
             "id=\"faults\"",
@@ -205,12 +206,69 @@ fn unknown_and_unproven_never_look_like_a_pass() {
 }
 
 #[test]
-fn violation_without_counterexample_is_not_called_none() {
+fn each_finding_is_stated_once_and_its_link_selects_its_counterexample() {
     let mut run = sample_run::run(5, 2_000);
-    run.results.counterexample = None;
+    let results = &mut run.results;
+    let main = results.counterexample.clone().unwrap();
+    let first = results
+        .claims
+        .iter()
+        .position(|it| it.read_mode == main.read_mode)
+        .unwrap();
+    results.claims[first].reason.clone_from(&main.reason);
+    let mut other = results.claims[first].clone();
+    (other.read_mode, other.reason) = ("other".to_owned(), "a second explanation".to_owned());
+    other.shown_by = main.ops[..1].to_vec();
+    results.claims.push(other);
+    let violated = results
+        .claims
+        .iter()
+        .filter(|it| it.verdict == ClaimVerdict::Invalid);
+    let finding =
+        |claim: &Claim| Finding::of_claim(claim, format!("{} is wrong: {}", claim.read_mode, claim.reason));
+    results.assessment.findings = violated.map(finding).collect();
+    results.reason = results.assessment.reason();
+    let anchor = results
+        .anchor_of("Found: other is wrong: a second explanation.")
+        .unwrap();
     let page = run_page(&run.report());
-    assert!(page.contains("no counterexample was recorded"));
-    assert!(!page.contains("no violation was found"));
+    for sentence in [
+        main.reason.split(['\'', '>']).next().unwrap(),
+        "a second explanation",
+    ] {
+        assert_eq!(page.matches(sentence).count(), 1, "{sentence}");
+    }
+    let block = page.split_once(&format!("id=\"{anchor}\"")).unwrap().1;
+    let (start, _) = block.split_once("a second explanation").unwrap();
+    assert!(
+        start.contains(&format!("op={}", main.ops[0].index)) && !start.contains("<div"),
+        "{start}"
+    );
+}
+
+#[test]
+fn a_pass_lists_what_was_not_tested_before_its_claims() {
+    let run = sample_run::run(5, 2_000).with_verdict("pass");
+    let untested = ["Other read modes: lease".to_owned()];
+    let page = run_page(&splitbrain_reports::RunData {
+        untested: &untested,
+        ..run.report()
+    });
+    assert!(page.find(&untested[0]).unwrap() < page.find("id=\"claims\"").unwrap());
+}
+
+#[test]
+fn the_rate_of_stale_reads_names_its_reads() {
+    let mut run = sample_run::run(5, 2_000);
+    let figures = &mut run.results.claims[0].staleness;
+    (figures.reads, figures.load_reads, figures.stale_per_million) = (2_293, Some(1_905), 219e6 / 1_905.0);
+    assert!(run_page(&run.report()).contains("219 of 1,905 before the final reads"));
+    run.results
+        .claims
+        .iter_mut()
+        .for_each(|claim| claim.staleness.reads = 0);
+    let page = run_page(&run.report());
+    assert!(page.contains("Staleness was not measured") && !page.contains("No read was provably stale"));
 }
 
 #[test]
