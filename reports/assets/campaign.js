@@ -31,10 +31,25 @@ class CampaignView {
       button.addEventListener('click', () => { this.signature = button.dataset.signature; this.cell = null; night.value = ''; this.changed(); this.toRuns(); });
     }
     addEventListener('hashchange', () => this.restore());
+    CampaignView.prepareBugs();
     this.prepareFailures();
     this.restore();
     // Where not all nights have room, the newest matter most.
     for (const table of document.querySelectorAll('.strip')) table.parentNode.scrollLeft = table.offsetWidth;
+  }
+
+  /** The search over all bugs, including the fixed ones. */
+  static prepareBugs() {
+    const find = document.getElementById('bug-find');
+    if (!find) return;
+    find.parentNode.hidden = false;
+    find.addEventListener('input', () => {
+      const wanted = find.value.toLowerCase().split(/\s+/);
+      for (const bug of document.querySelectorAll('.bugs > li')) {
+        bug.hidden = !wanted.every((word) => bug.textContent.toLowerCase().includes(word));
+        if (!bug.hidden && find.value !== '') bug.closest('details')?.setAttribute('open', '');
+      }
+    });
   }
 
   /** The search over the table of failures, and the key that leads to it. */

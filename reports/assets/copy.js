@@ -1,10 +1,8 @@
 'use strict';
-/** Copies the command that runs the run again. Without a clipboard (an old browser, some policies) the command is
- * selected instead, ready to be copied by hand. */
-(() => {
-  const button = document.getElementById('copy');
-  const command = document.getElementById('command');
-  button.hidden = false;
+/** Gives each command a button that copies it. If the clipboard is unavailable, the button selects the command. */
+for (const command of document.querySelectorAll('.rerun code')) {
+  const button = Object.assign(document.createElement('button'), { type: 'button', textContent: 'Copy' });
+  command.after(button);
   button.addEventListener('click', async () => {
     try {
       await navigator.clipboard.writeText(command.textContent);
@@ -15,4 +13,4 @@
     }
     setTimeout(() => { button.textContent = 'Copy'; }, 1500);
   });
-})();
+}

@@ -99,9 +99,9 @@ impl Hunt<'_> {
     #[must_use]
     pub fn page(&self) -> String {
         let page = Page {
-            policy: assets::policy(&[], &assets::COMPARISON_STYLES),
+            policy: assets::policy(&assets::COMPARISON_SCRIPTS, &assets::COMPARISON_STYLES),
             styles: &assets::COMPARISON_STYLES,
-            scripts: &[],
+            scripts: &assets::COMPARISON_SCRIPTS,
             hunt: self,
             verdict: verdict_badge(self.verdict),
         };
