@@ -5,7 +5,8 @@ use askama::Template;
 use crate::assessment::Assessment;
 use crate::assets;
 use crate::format::{count, duration_ms};
-use crate::page::{Badge, href, verdict_badge};
+use crate::page::{Badge, verdict_badge};
+use crate::report::ReportLink;
 use crate::results::RunVerdict;
 
 /// A hunt that has ended.
@@ -36,8 +37,8 @@ pub struct Bug {
     pub title: String,
     /// Its explanation.
     pub reason: String,
-    /// The path of its run's report, relative to the hunt's.
-    pub report: Option<String>,
+    /// Its place in the report of its run.
+    pub report: Option<ReportLink>,
     /// The command that reproduces it.
     pub command: String,
 }

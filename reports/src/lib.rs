@@ -40,4 +40,4 @@ mod timeline;
 pub use check::check_page;
 pub use page::render_run;
 pub use plots::{Plot, plot_run};
-pub use report::{ReadStaleness, RunData, sample_step};
+pub use report::{ReadStaleness, ReportLink, RunData, sample_step};

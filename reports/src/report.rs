@@ -26,6 +26,24 @@ impl ReadStaleness {
     }
 }
 
+/// A link to the report of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReportLink {
+    /// The path of the report, relative to the page with the link.
+    pub path: String,
+    /// The finding to show, from [`RunResults::anchor_of`].
+    pub anchor: Option<String>,
+}
+
+impl ReportLink {
+    pub(crate) fn href(&self) -> String {
+        let path = crate::page::href(&self.path);
+        self.anchor
+            .iter()
+            .fold(path, |path, anchor| format!("{path}#{anchor}"))
+    }
+}
+
 /// The output of a run that its report needs.
 #[derive(Clone, Copy, Debug)]
 pub struct RunData<'a> {

@@ -2,6 +2,7 @@
 
 use super::results::Campaign;
 use crate::comparison::Trend;
+use crate::report::ReportLink;
 use crate::results::{RunVerdict, SystemError};
 
 /// Everything that the page of a campaign shows.
@@ -48,14 +49,14 @@ pub struct Bug {
     pub state: &'static str,
     /// Its system, faults and symptom.
     pub headline: String,
-    /// The finding of its first run.
+    /// The finding of its example, or else of its first run.
     pub summary: String,
     /// Its first bad build, and the evidence for its state.
     pub details: String,
     /// The commands that reproduce and bisect it.
     pub commands: Vec<String>,
-    /// The report of its example, relative to the page.
-    pub report: Option<String>,
+    /// Its place in the report of its example.
+    pub report: Option<ReportLink>,
 }
 
 impl From<Campaign> for Dashboard {
@@ -84,6 +85,6 @@ impl Bug {
     }
 
     pub(super) fn href(&self) -> Option<String> {
-        self.report.as_deref().map(crate::page::href)
+        self.report.as_ref().map(ReportLink::href)
     }
 }

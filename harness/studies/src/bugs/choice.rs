@@ -1,9 +1,16 @@
 //! Selects one of the bugs of a run, for `--bug`.
 
+use std::path::Path;
+
 use splitbrain_reports::results::RunResults;
 
 use super::{Occurrence, Symptom};
 use crate::failure::{Failure, Result};
+
+/// The results of the run in a directory, if they can be read.
+pub(crate) fn stored_results(run: &Path) -> Option<RunResults> {
+    RunResults::from_json(&std::fs::read_to_string(run.join("results.json")).ok()?).ok()
+}
 
 /// The first bug of a run, or the only one whose description contains `wanted`.
 pub(crate) fn choose_bug(results: &RunResults, wanted: Option<&str>) -> Result<Occurrence> {

@@ -8,7 +8,7 @@ mod rate;
 mod symptom;
 
 pub(crate) use checks::Checks;
-pub(crate) use choice::choose_bug;
+pub(crate) use choice::{choose_bug, stored_results};
 pub(crate) use identity::{Identity, single_build};
 pub(crate) use occurrence::{Faults, Occurrence};
 pub(crate) use rate::FailureRate;

@@ -1,9 +1,12 @@
 //! What a hunt has covered, for its page and for the terminal.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use splitbrain_reports::ReportLink;
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::hunt::{Bug, Grid, Hunt, Row, Strategy};
 use splitbrain_reports::results::RunVerdict;
@@ -14,6 +17,7 @@ use super::events::Records;
 use super::findings::Finding;
 use super::observed;
 use super::record::{Found, Record};
+use crate::bugs::stored_results;
 use crate::exit::Exit;
 use crate::output;
 
@@ -77,10 +81,28 @@ pub(super) fn grid(events: &Records) -> Grid {
     }
 }
 
-/// The report of a run, relative to the hunt's directory. A run is in or beside that directory.
-fn link(directory: &Path, run: &Path) -> Option<String> {
-    let relative = Path::new("..").join(run.strip_prefix(directory.parent()?).ok()?);
-    Some(relative.join("report.html").to_str()?.to_owned())
+/// The directory with links to the runs that lie beside the hunt.
+const FINDINGS: &str = "findings";
+
+/// The place of a quoted finding in the report of a run, which is in or beside the hunt's directory. A browser resolves `..`
+/// without following a link such as `store/latest`, so a run beside it is reached through a symbolic link.
+fn link(directory: &Path, run: &Path, quote: &str) -> Option<ReportLink> {
+    let relative = match run.strip_prefix(directory) {
+        Ok(within) => within.to_owned(),
+        Err(_) => {
+            let name = run.strip_prefix(directory.parent()?).ok()?.iter().next()?;
+            let alias = directory.join(FINDINGS).join(name);
+            fs::create_dir_all(directory.join(FINDINGS)).ok()?;
+            if !alias.is_symlink() {
+                symlink(Path::new("../..").join(name), alias).ok()?;
+            }
+            Path::new(FINDINGS).join(run.strip_prefix(directory.parent()?).ok()?)
+        }
+    };
+    Some(ReportLink {
+        path: relative.join("report.html").to_str()?.to_owned(),
+        anchor: stored_results(run).and_then(|results| results.anchor_of(quote)),
+    })
 }
 
 /// The distinct bugs, and then the other findings of the runs.
@@ -88,7 +110,10 @@ pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], othe
     let bug = |found: &Found, title: String| Bug {
         title,
         reason: found.reason.clone(),
-        report: found.run.as_deref().and_then(|run| link(directory, run)),
+        report: found
+            .run
+            .as_deref()
+            .and_then(|run| link(directory, run, &found.reason)),
         command: found.again.clone(),
     };
     let first = record
@@ -104,7 +129,10 @@ pub(super) fn bugs(directory: &Path, record: &Record, distinct: &[Finding], othe
         }
         .to_owned(),
         reason: finding.sentence(),
-        report: finding.run.as_deref().and_then(|run| link(directory, run)),
+        report: finding
+            .run
+            .as_deref()
+            .and_then(|run| link(directory, run, &finding.summary)),
         command: String::new(),
     });
     first
@@ -205,5 +233,28 @@ mod tests {
             "queue-empty",
         ];
         assert_eq!(texts.map(|text| html.contains(text)), [true, true, false]);
+    }
+
+    #[test]
+    fn links_work_through_latest_after_the_store_has_moved() {
+        let root = tempfile::tempdir().unwrap();
+        let [store, moved] = ["store", "moved"].map(|name| root.path().join(name));
+        let [hunt, sibling] = ["a-hunt/1", "a-hunt/2"].map(|name| store.join(name));
+        let links = [&hunt, &sibling].map(|run| {
+            fs::create_dir_all(run).unwrap();
+            fs::write(
+                run.join("report.html"),
+                run.file_name().unwrap().as_encoded_bytes(),
+            )
+            .unwrap();
+            link(&hunt, run, "").unwrap().path
+        });
+        symlink("a-hunt/1", store.join("latest")).unwrap();
+        fs::rename(&store, &moved).unwrap();
+        assert!(links.iter().all(|path| !path.contains("..")), "{links:?}");
+        assert_eq!(
+            links.map(|path| fs::read_to_string(moved.join("latest").join(path)).unwrap()),
+            ["1", "2"]
+        );
     }
 }

@@ -61,7 +61,7 @@ pub(crate) struct Entry {
     pub(crate) run: Option<PathBuf>,
     /// The text that selects it among the bugs of that run.
     #[serde(skip)]
-    selector: String,
+    pub(crate) selector: String,
     /// Whether it is one of the rules of a workload, of which a run can violate several.
     #[serde(skip)]
     is_rule: bool,
