@@ -13,8 +13,8 @@ use crate::results::RunVerdict;
 pub struct List {
     /// The path of the store.
     pub store: String,
-    /// The search query. If it is empty, all entries match.
-    pub query: String,
+    /// The search.
+    pub filter: Filter,
     /// The parent of the listed entries, or `None` at the top level.
     pub above: Option<ListEntry>,
     /// The directory of the parent, percent-encoded.
@@ -31,7 +31,44 @@ pub struct List {
     pub entries: Vec<ListEntry>,
 }
 
-/// A run, a comparison or a campaign.
+/// The fields of the search form. An empty one matches every entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// Words that an entry must contain.
+    pub query: String,
+    /// A verdict as in `results.json`, or `none`.
+    pub verdict: String,
+    /// The first date, such as `2026-01-31`.
+    pub from: String,
+    /// The last date.
+    pub to: String,
+}
+
+impl Filter {
+    /// The fields as the parameters of a URL.
+    #[must_use]
+    pub fn parameters(&self) -> String {
+        let [query, verdict, from, to] =
+            [&self.query, &self.verdict, &self.from, &self.to].map(|it| encoded(it));
+        format!("q={query}&verdict={verdict}&from={from}&to={to}")
+    }
+
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The choices of [`Filter::verdict`], with their labels.
+const VERDICTS: [(&str, &str); 6] = [
+    ("", "any"),
+    ("violation", "violation"),
+    ("harness-error", "error"),
+    ("unknown", "unknown"),
+    ("pass", "pass"),
+    ("none", "no verdict"),
+];
+
+/// A run, a hunt, a comparison or a campaign.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListEntry {
     /// The type of the entry, such as `run`.
@@ -50,6 +87,8 @@ pub struct ListEntry {
     pub reason: String,
     /// The ids of its failures.
     pub signatures: Vec<String>,
+    /// The ID of each of its bugs, and the URL of that bug on a dashboard.
+    pub bugs: Vec<(String, String)>,
     /// Its directory, relative to the store.
     pub path: String,
     /// The URL of its report, if it has one.
@@ -127,7 +166,7 @@ fn summary(list: &List) -> String {
         Some(_) => "worst first",
         None => "newest first",
     };
-    if list.query.is_empty() {
+    if list.filter.is_empty() {
         format!("{}, {order}", plural(list.of, "entry", "entries"))
     } else {
         format!("{} of {} found, {order}", count(list.found), count(list.of))
@@ -198,18 +237,17 @@ impl ListTemplate<'_> {
     fn turned(&self, page: u64) -> String {
         let below = self.list.below.as_ref();
         let below = below.map_or_else(String::new, |below| format!("below={below}&"));
-        format!("/?{below}q={}&page={page}", self.encoded(&self.list.query))
+        format!("/?{below}{}&page={page}", self.list.filter.parameters())
     }
+}
 
-    /// Percent-encodes text as a URL component.
-    #[expect(clippy::unused_self, reason = "templates call methods")]
-    fn encoded(&self, text: &str) -> String {
-        let encode = |byte: u8| match byte {
-            byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
-            byte => format!("%{byte:02X}"),
-        };
-        text.bytes().map(encode).collect()
-    }
+/// Percent-encodes text as a URL component.
+fn encoded(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
+        byte => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
 }
 
 #[derive(Template)]

@@ -8,7 +8,9 @@ use splitbrain_reports::comparison::{Comparison, Setting};
 use splitbrain_reports::results::{RunResults, RunVerdict};
 
 use super::files::{NOT_FOUND, Store};
-use crate::campaign::dashboard::Summary;
+use crate::campaign::dashboard::{ListedBug, Summary};
+use crate::campaign::directory::CampaignDirectory;
+use crate::campaign::nightly::is_merged;
 use crate::campaign::plan::Header;
 use crate::campaign::signature;
 use crate::hunt;
@@ -17,6 +19,8 @@ use crate::utc::Utc;
 
 /// The plan of a nightly run. Unlike `campaign.json`, it exists before the first test finishes.
 pub(super) const PLAN: &str = "plan.jsonl";
+
+const UNFINISHED: &str = "It is still running, or was interrupted.";
 
 /// The type of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +50,13 @@ pub(super) struct Entry {
     pub(super) verdict: Option<RunVerdict>,
     pub(super) reason: String,
     pub(super) signatures: Vec<String>,
+    /// The bugs that it shows, and the path of the dashboard that describes them, relative to the store.
+    pub(super) bugs: Vec<String>,
+    pub(super) dashboard: Option<PathBuf>,
+    /// The label of a nightly run that has no summary of its own.
+    pub(super) night: Option<String>,
+    /// What a campaign knows about other entries.
+    pub(super) summary: Option<Summary>,
     /// The path of the run that this one was shrunk from, as recorded at that time.
     pub(super) shrunk_from: Option<PathBuf>,
     /// Whether this summarizes all nightly runs of a campaign, whose tests are stored elsewhere.
@@ -57,7 +68,9 @@ pub(super) struct Entry {
 impl Entry {
     /// Whether the searchable text contains all of these lower-case words.
     pub(super) fn matches_query(&self, words: &[&str]) -> bool {
-        words.iter().all(|word| self.words.contains(word))
+        words
+            .iter()
+            .all(|word| self.words.contains(word) || self.bugs.iter().any(|id| id.contains(word)))
     }
 
     /// Whether the entry in `directory` belongs to this one: a run of a comparison or campaign, or a run that
@@ -67,7 +80,8 @@ impl Entry {
         match self.kind {
             Kind::Run | Kind::Hunt => within.is_ok(),
             Kind::Comparison | Kind::Campaign => {
-                !self.is_multi_run_summary && within.is_ok_and(|within| within.starts_with("runs"))
+                !self.is_multi_run_summary
+                    && within.is_ok_and(|within| within.starts_with("runs") || within.starts_with("bugs"))
             }
         }
     }
@@ -95,6 +109,49 @@ pub(super) fn read(store: &Store, file: &Path, kind: Kind, modified: SystemTime)
     Some(entry)
 }
 
+/// Adds what the dashboards say about the other entries: the verdicts of nightly runs, and the IDs of bugs.
+pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
+    let summaries = entries
+        .iter()
+        .filter_map(|it| Some((it.directory.clone(), it.summary.clone()?)));
+    for (directory, summary) in Vec::from_iter(summaries) {
+        let dashboard = directory.join(Path::new(&summary.page).file_name().unwrap_or_default());
+        for entry in entries.iter_mut() {
+            let night = entry
+                .night
+                .as_ref()
+                .filter(|_| entry.directory.parent() == Some(&directory));
+            let verdict = night.and_then(|night| summary.verdicts.get(night)).copied();
+            let is_own = entry.summary.as_ref() == Some(&summary);
+            let shows = |bug: &&ListedBug| {
+                is_own
+                    || night.is_some_and(|night| bug.nights.contains(night))
+                    || bug
+                        .run
+                        .as_ref()
+                        .is_some_and(|run| entry.directory.strip_prefix(&directory) == Ok(run))
+            };
+            let bugs = Vec::from_iter(summary.bugs.iter().filter(shows).map(|bug| bug.id.clone()));
+            if verdict.is_some() || !bugs.is_empty() {
+                entry.bugs.extend(bugs);
+                (entry.verdict, entry.dashboard) = (verdict.or(entry.verdict), Some(dashboard.clone()));
+                entry.words = words(entry);
+            }
+        }
+    }
+    for entry in entries
+        .iter_mut()
+        .filter(|it| it.night.is_some() && it.verdict.is_none())
+    {
+        let reason =
+            match CampaignDirectory::open(&store.join(&entry.directory)).is_ok_and(|it| is_merged(&it)) {
+                true => "It has finished. Its verdict is on the dashboard.",
+                false => UNFINISHED,
+            };
+        reason.clone_into(&mut entry.reason);
+    }
+}
+
 /// Reads a file in the entry's directory by name.
 type ReadFile<'a> = dyn Fn(&str) -> Result<String, String> + 'a;
 
@@ -110,6 +167,10 @@ pub(super) fn blank(kind: Kind, name: String) -> Entry {
         verdict: None,
         reason: String::new(),
         signatures: Vec::new(),
+        bugs: Vec::new(),
+        dashboard: None,
+        night: None,
+        summary: None,
         shrunk_from: None,
         is_multi_run_summary: false,
         words: String::new(),
@@ -165,7 +226,7 @@ fn run(text: &ReadFile<'_>) -> Entry {
     entry.page = Some("report.html".to_owned());
     let results = match text("results.json") {
         Err(error) if error == NOT_FOUND => {
-            entry.reason = "It is still running, or was interrupted.".to_owned();
+            UNFINISHED.clone_into(&mut entry.reason);
             return entry;
         }
         found => found.and_then(|text| RunResults::from_json(&text).map_err(|error| error.to_string())),
@@ -229,6 +290,7 @@ fn campaign(name: &str, text: &ReadFile<'_>) -> Entry {
                     None => format!("{}, nightly run {}", found.campaign, found.night),
                 },
             );
+            entry.summary = Some(found.clone());
             entry.is_multi_run_summary = found.file.is_some();
             entry.about = found.subjects.join(", ");
             entry.read_modes = found.read_modes.join(", ");
@@ -246,18 +308,24 @@ fn campaign(name: &str, text: &ReadFile<'_>) -> Entry {
 
 fn hunt(name: &str, text: &ReadFile<'_>) -> Entry {
     match text(name).and_then(|text| hunt::Listed::parse(&text).map_err(|error| error.to_string())) {
-        Ok(listed) => Entry {
-            about: listed.tried,
-            page: Some(hunt::PAGE.to_owned()),
-            verdict: Some(listed.verdict),
-            reason: listed.reason,
-            ..blank(Kind::Hunt, listed.subject)
-        },
+        Ok(listed) => {
+            // A hunt with a finding shares its directory with that run.
+            let found = run(text);
+            Entry {
+                about: listed.tried,
+                page: Some(hunt::PAGE.to_owned()),
+                verdict: Some(listed.verdict),
+                reason: listed.reason,
+                read_modes: found.read_modes,
+                signatures: found.signatures,
+                ..blank(Kind::Hunt, listed.subject)
+            }
+        }
         Err(error) => unreadable(Kind::Hunt, name, &error),
     }
 }
 
-/// The entry of a campaign that is still running or was interrupted.
+/// The entry of a nightly run without a page of its own. [`complete`] adds its state.
 fn plan(text: &ReadFile<'_>) -> Entry {
     let header = text(PLAN).and_then(|text| {
         let first = text.lines().next().unwrap_or_default();
@@ -267,8 +335,8 @@ fn plan(text: &ReadFile<'_>) -> Entry {
         Ok(header) => {
             let name = format!("{}, nightly run {}", header.campaign, header.night);
             let mut entry = blank(Kind::Campaign, name);
-            entry.about = format!("{} planned", plural(header.units as u64, "run"));
-            entry.reason = "It is still running, or was interrupted.".to_owned();
+            entry.about = format!("{} planned", plural(header.units as u64, "test"));
+            entry.night = Some(header.night);
             entry
         }
         Err(error) => unreadable(Kind::Campaign, PLAN, &error),
@@ -325,11 +393,56 @@ pub(super) fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-fn verdict_name(verdict: RunVerdict) -> &'static str {
+pub(super) fn verdict_name(verdict: RunVerdict) -> &'static str {
     match verdict {
         RunVerdict::Pass => "pass",
         RunVerdict::Unknown => "unknown",
         RunVerdict::HarnessError => "harness-error",
         RunVerdict::Violation => "violation",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dashboard_gives_its_nights_their_verdicts_and_its_bugs_their_runs() {
+        let summary = serde_json::json!({
+            "splitbrain": "", "campaign": "c", "night": "2026-01-02", "started": "", "verdict": "pass", "reason": "",
+            "page": "campaign.html", "subjects": [], "read-modes": [], "signatures": [],
+            "verdicts": {"2026-01-01": "violation", "2026-01-02": "pass"},
+            "bugs": [{"id": "0a1b2c3d", "nights": ["2026-01-01", "2026-01-01"], "run": "2026-01-01/bugs/run"}],
+        });
+        let at = |kind, path: &str| Entry {
+            directory: Path::new("c").join(path),
+            ..blank(kind, String::new())
+        };
+        let night = |label: &str| Entry {
+            night: Some(label.to_owned()),
+            ..at(Kind::Campaign, label)
+        };
+        let mut entries = [
+            Entry {
+                summary: serde_json::from_value(summary).unwrap(),
+                ..at(Kind::Campaign, "")
+            },
+            night("2026-01-01"),
+            night("2026-01-02"),
+            night("2026-01-03"),
+            at(Kind::Run, "2026-01-01/bugs/run"),
+        ];
+        complete(Path::new("/nonexistent"), &mut entries);
+        let [dashboard, first, second, third, run] = &entries;
+        assert_eq!(
+            [first, second].map(|it| it.verdict),
+            [Some(RunVerdict::Violation), Some(RunVerdict::Pass)]
+        );
+        assert_eq!([&*second.reason, &*third.reason], ["", UNFINISHED]);
+        assert_eq!(
+            entries.each_ref().map(|it| it.matches_query(&["0a1b2c3d"])),
+            [true, true, false, false, true]
+        );
+        assert!(dashboard.owns(&dashboard.directory.join("runs/a")) && first.owns(&run.directory));
     }
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
-use super::entry::{Entry, Kind, PLAN, read};
+use super::entry::{Entry, Kind, PLAN, complete, read};
 use super::files::Store;
 use super::tree::Tree;
 use crate::hunt;
@@ -35,6 +35,7 @@ impl Index {
             all.len() < ENTRIES_MAX
         });
         cache.retain(|file, _| file.exists());
+        complete(store.path(), &mut all);
         Tree::new(store.path(), all)
     }
 }
@@ -63,7 +64,11 @@ fn entry(
         }
     };
     // The page may have been rendered or removed since the entry was cached.
-    entry.page = entry.page.filter(|page| directory.join(page).is_file());
+    let mut pages = entry
+        .page
+        .into_iter()
+        .chain((kind == Kind::Hunt).then(|| "report.html".to_owned()));
+    entry.page = pages.find(|page| directory.join(page).is_file());
     Some(entry)
 }
 
@@ -87,10 +92,10 @@ fn walk(directory: &Path, depth: usize, visit: &mut impl FnMut(&Path, Kind) -> b
         }
         let kind = match &*name {
             _ if !kind.is_file() => continue,
-            "test.json" => Kind::Run,
+            // A hunt with a finding shares its directory with that run.
+            "test.json" if !directory.join(hunt::RECORD).exists() => Kind::Run,
             "comparison.json" => Kind::Comparison,
-            // A hunt that found a run has become the directory of that run.
-            hunt::RECORD if !directory.join("test.json").exists() => Kind::Hunt,
+            hunt::RECORD => Kind::Hunt,
             PLAN => {
                 plan = Some(entry.path());
                 continue;
@@ -99,7 +104,7 @@ fn walk(directory: &Path, depth: usize, visit: &mut impl FnMut(&Path, Kind) -> b
             name if name.starts_with("campaign-") && name.ends_with(".json") => Kind::Campaign,
             _ => continue,
         };
-        is_run |= kind == Kind::Run;
+        is_run |= matches!(kind, Kind::Run | Kind::Hunt);
         has_summary |= name == "campaign.json";
         if !visit(&entry.path(), kind) {
             return false;

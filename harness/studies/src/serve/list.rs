@@ -4,7 +4,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use splitbrain_reports::results::RunVerdict;
-use splitbrain_reports::store::{self, Below, List, ListEntry};
+use splitbrain_reports::store::{self, Below, Filter, List, ListEntry};
 
 use super::entry::{Entry, Kind, kind_name};
 use super::files::Store;
@@ -22,7 +22,7 @@ const CHILDREN_MAX: usize = 20;
 pub(super) fn page(
     store: &Store,
     tree: &Tree,
-    query: &str,
+    filter: &Filter,
     page: usize,
     below: Option<&Path>,
 ) -> Option<String> {
@@ -30,7 +30,7 @@ pub(super) fn page(
         Some(directory) => Some(tree.at(directory)?),
         None => None,
     };
-    let hits = tree.search(query);
+    let hits = tree.search(filter);
     let all = tree.below(above);
     let found = hits.among(all);
     let pages = found.len().div_ceil(PAGE_SIZE).max(1);
@@ -38,7 +38,7 @@ pub(super) fn page(
     let entries = found.iter().skip((page - 1) * PAGE_SIZE).take(PAGE_SIZE);
     let list = List {
         store: store.path().display().to_string(),
-        query: query.to_owned(),
+        filter: filter.clone(),
         above: above.map(|at| entry(tree.entry(at))),
         below: below.map(|directory| encoded(directory.as_os_str().as_bytes())),
         found: found.len() as u64,
@@ -46,14 +46,14 @@ pub(super) fn page(
         page: page as u64,
         pages: pages as u64,
         entries: entries
-            .map(|at| with_children(tree, &hits, query, *at, true))
+            .map(|at| with_children(tree, &hits, filter, *at, true))
             .collect(),
     };
     Some(store::list_page(&list))
 }
 
 /// An entry with a one-line summary of its children. If `is_listed`, the first children are included.
-fn with_children(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bool) -> ListEntry {
+fn with_children(tree: &Tree, hits: &Hits, filter: &Filter, at: usize, is_listed: bool) -> ListEntry {
     let mut listed = entry(tree.entry(at));
     let all = tree.below(Some(at));
     // If the entry itself matches the query, its children are not filtered.
@@ -67,7 +67,7 @@ fn with_children(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bo
     }
     let directory = encoded(tree.entry(at).directory.as_os_str().as_bytes());
     let search = match is_filtered {
-        true => format!("&q={}", encoded(query.as_bytes())),
+        true => format!("&{}", filter.parameters()),
         false => String::new(),
     };
     let first = found.iter().take(if is_listed { CHILDREN_MAX } else { 0 });
@@ -77,7 +77,7 @@ fn with_children(tree: &Tree, hits: &Hits, query: &str, at: usize, is_listed: bo
         is_open: is_filtered,
         is_cut: found.len() > CHILDREN_MAX,
         entries: first
-            .map(|at| with_children(tree, hits, query, *at, false))
+            .map(|at| with_children(tree, hits, filter, *at, false))
             .collect(),
     });
     listed
@@ -115,7 +115,23 @@ fn entry(entry: &Entry) -> ListEntry {
         .components()
         .map(|part| part.as_os_str().as_bytes().to_vec());
     let mut names: Vec<Vec<u8>> = names.collect();
-    let is_run = entry.kind == Kind::Run;
+    let is_run = matches!(entry.kind, Kind::Run | Kind::Hunt);
+    let dashboard = entry.dashboard.as_ref().map(|path| {
+        href(
+            &Vec::from_iter(path.iter().map(|name| name.as_bytes().to_vec())),
+            false,
+        )
+    });
+    let of_night = dashboard
+        .as_ref()
+        .zip(entry.night.as_ref())
+        .map(|(page, night)| format!("{page}#night={0}&shown={0}", encoded(night.as_bytes())));
+    let bug = |id: &String| {
+        Some((
+            id.clone(),
+            format!("{}#bug-{}", dashboard.as_ref()?, encoded(id.as_bytes())),
+        ))
+    };
     let directory = href(&names, true);
     let page = entry.page.as_ref().map(|page| {
         names.push(page.as_bytes().to_vec());
@@ -135,7 +151,8 @@ fn entry(entry: &Entry) -> ListEntry {
             Vec::new()
         },
         path: Path::new(".").join(&entry.directory).display().to_string(),
-        page,
+        bugs: entry.bugs.iter().filter_map(bug).collect(),
+        page: page.or(of_night),
         folder: directory,
         below: None,
     }

@@ -16,9 +16,9 @@ const HTML_MAX: u64 = 64 << 20;
 
 pub(super) fn respond(store: &Store, index: &Index, route: &Route) -> Response<Body> {
     match route {
-        Route::List { query, page, below } => {
+        Route::List { filter, page, below } => {
             let tree = index.tree(store);
-            match list::page(store, &tree, query, *page, below.as_deref()) {
+            match list::page(store, &tree, filter, *page, below.as_deref()) {
                 Some(html) => response::list(StatusCode::OK, html),
                 None => response::plain_text(StatusCode::NOT_FOUND, "Not found, or not accessible."),
             }

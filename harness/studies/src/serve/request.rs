@@ -7,14 +7,15 @@ use std::path::PathBuf;
 use hyper::header::{ALLOW, HOST, HeaderName};
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
+use splitbrain_reports::store::Filter;
 
 /// The target of a valid request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     /// The list of store entries.
     List {
-        /// The search query.
-        query: String,
+        /// The search.
+        filter: Filter,
         /// The page of the list, from 1.
         page: usize,
         /// The directory of the entry whose children are listed, or `None` for the top level.
@@ -90,7 +91,7 @@ fn has_our_host(head: &Parts, port: u16) -> bool {
 }
 
 fn list(query: &str) -> Result<Route, Rejection> {
-    let (mut search, mut page, mut below) = (String::new(), 1, None);
+    let (mut filter, mut page, mut below) = (Filter::default(), 1, None);
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
         let Some(value) = decoded(&value.replace('+', " ")) else {
@@ -99,19 +100,19 @@ fn list(query: &str) -> Result<Route, Rejection> {
                 "The query string is not correctly URL-encoded.",
             );
         };
+        let text = String::from_utf8_lossy(&value).trim().to_owned();
         match name {
-            "q" => search = String::from_utf8_lossy(&value).trim().to_owned(),
-            "page" => page = String::from_utf8_lossy(&value).parse().unwrap_or(1).max(1),
+            "q" => filter.query = text,
+            "verdict" => filter.verdict = text,
+            "from" => filter.from = text,
+            "to" => filter.to = text,
+            "page" => page = text.parse().unwrap_or(1).max(1),
             // This path is only compared with indexed entries, and never opened.
             "below" => below = Some(PathBuf::from(OsString::from_vec(value))),
             _ => {}
         }
     }
-    Ok(Route::List {
-        query: search,
-        page,
-        below,
-    })
+    Ok(Route::List { filter, page, below })
 }
 
 /// The components of a URL path. It is split before decoding, so an encoded slash is not a separator.
@@ -252,7 +253,10 @@ mod tests {
         let list = |target| route("GET", target, &["localhost:8117"]);
         let expected = |query: &str, page| {
             Ok(Route::List {
-                query: query.to_owned(),
+                filter: Filter {
+                    query: query.to_owned(),
+                    ..Filter::default()
+                },
                 page,
                 below: None,
             })
@@ -261,7 +265,7 @@ mod tests {
         assert_eq!(list("/?page=-1&q=%ff"), expected("\u{fffd}", 1));
         assert_eq!(list("/?q=%"), Err(StatusCode::BAD_REQUEST));
         let below = Route::List {
-            query: String::new(),
+            filter: Filter::default(),
             page: 1,
             below: Some("a b/1".into()),
         };

@@ -5,7 +5,9 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use super::entry::{Entry, Kind};
+use splitbrain_reports::store::Filter;
+
+use super::entry::{Entry, Kind, verdict_name};
 
 /// All entries of the store. Entries are identified by their index.
 pub(super) struct Tree {
@@ -67,14 +69,22 @@ impl Tree {
         at.map_or(&self.top, |at| &self.below[at])
     }
 
-    /// Finds the entries that contain every word of the query.
-    pub(super) fn search(&self, query: &str) -> Hits {
-        let query = query.to_lowercase();
+    /// Finds the entries that contain every word of the query, and have the verdict and a date of the filter.
+    pub(super) fn search(&self, filter: &Filter) -> Hits {
+        let query = filter.query.to_lowercase();
+        let fits = |entry: &Entry| {
+            let (date, compact) = (entry.time.get(..8).unwrap_or_default(), |date: &str| {
+                date.replace('-', "")
+            });
+            (filter.verdict.is_empty() || entry.verdict.map_or("none", verdict_name) == filter.verdict)
+                && *date >= *compact(&filter.from)
+                && (filter.to.is_empty() || *date <= *compact(&filter.to))
+        };
         let words: Vec<&str> = query.split_whitespace().collect();
         let itself: Vec<bool> = self
             .entries
             .iter()
-            .map(|entry| entry.matches_query(&words))
+            .map(|entry| entry.matches_query(&words) && fits(entry))
             .collect();
         let mut within = vec![false; itself.len()];
         for at in (0..itself.len()).filter(|at| itself[*at]) {
@@ -122,7 +132,7 @@ fn parents(store: &Path, entries: &[Entry]) -> Vec<Option<usize>> {
         let source = sources
             .iter()
             .find_map(|directory| owners.get(directory.as_path()).copied());
-        let source = source.filter(|source| entries[*source].kind == Kind::Run);
+        let source = source.filter(|source| matches!(entries[*source].kind, Kind::Run | Kind::Hunt));
         // Recorded paths can be wrong, so reject a parent that would create a cycle.
         parents[at] = source
             .filter(|source| !is_within(&parents, *source, at))
@@ -235,5 +245,28 @@ mod tests {
         }
         found.sort_unstable();
         assert_eq!(found, (0..count).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn entries_are_filtered_by_verdict_and_date() {
+        let mut entries = ["20260101T235959Z", "20260102T000000Z", "20260103T120000Z"]
+            .map(|time| entry(Kind::Run, time, time));
+        (entries[0].verdict, entries[2].verdict) = (None, Some(RunVerdict::Violation));
+        let tree = Tree::new(Path::new("/store"), entries.into());
+        let found = |verdict: &str, from: &str, to: &str| {
+            let (verdict, from, to) = (verdict.to_owned(), from.to_owned(), to.to_owned());
+            tree.search(&Filter {
+                verdict,
+                from,
+                to,
+                ..Filter::default()
+            })
+            .among(&[0, 1, 2])
+        };
+        assert_eq!([found("violation", "", ""), found("none", "", "")], [[2], [0]]);
+        assert_eq!(
+            [found("", "2026-01-02", ""), found("", "", "2026-01-02")],
+            [[1, 2], [0, 1]]
+        );
     }
 }

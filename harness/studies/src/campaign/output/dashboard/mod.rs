@@ -3,7 +3,7 @@
 mod news;
 mod units;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -56,12 +56,29 @@ pub struct Summary {
     pub read_modes: Vec<String>,
     /// The ids of the failures that were seen on the night.
     pub signatures: Vec<String>,
+    /// The verdict of each nightly run on the page.
+    #[serde(default)]
+    pub verdicts: BTreeMap<String, RunVerdict>,
+    /// The bugs on the page.
+    #[serde(default)]
+    pub bugs: Vec<ListedBug>,
     /// The database that the page shows, unless it shows a directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// The shard that the page shows, unless it shows all units: `slice:2/5`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
+}
+
+/// A bug in a [`Summary`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListedBug {
+    /// Its ID.
+    pub id: String,
+    /// The nightly runs that showed it first and last.
+    pub nights: [String; 2],
+    /// The directory of its example, relative to the page.
+    pub run: Option<PathBuf>,
 }
 
 /// Regenerates the page of a directory, for the same shard as before or else for all units. Returns its path.
@@ -256,7 +273,7 @@ impl Contents<'_> {
         let dashboard = self.dashboard(directory);
         let page = directory.join(format!("{stem}.html"));
         write_durably(&page, dashboard.page().as_bytes())?;
-        let summary = self.summary(&dashboard.campaign, format!("{stem}.html"));
+        let summary = self.summary(&dashboard.campaign, directory, format!("{stem}.html"));
         let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
         write_durably(&directory.join(format!("{stem}.json")), text.as_bytes())?;
         Ok(page)
@@ -328,7 +345,7 @@ impl Contents<'_> {
         let night = |(at, night): (usize, &Night)| match at < hidden {
             true => shown::Night {
                 name: night.plan.header.night.clone(),
-                verdict: RunVerdict::Unknown,
+                verdict: night.verdict(),
                 units: Vec::new(),
             },
             false => units::night(night, &names[at], self.places, &self.report.activity),
@@ -336,6 +353,14 @@ impl Contents<'_> {
         let mut nights: Vec<shown::Night> = self.nights.iter().enumerate().map(night).collect();
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
             night.verdict = night.verdict.max(*of_bugs);
+        }
+        // The search of the runs finds a bug by its ID.
+        for unit in nights.last_mut().into_iter().flat_map(|night| &mut night.units) {
+            let bugs = self.report.bugs.iter().filter(|bug| bug.units.contains(&unit.id));
+            let ids = Vec::from_iter(bugs.map(|bug| bug.id.clone()));
+            let failed = unit.runs.iter_mut().filter(|run| run.state == unit.state);
+            failed.for_each(|run| run.failures.extend_from_slice(&ids));
+            unit.failures.extend(ids);
         }
         shown::Campaign {
             name: header.campaign.clone(),
@@ -398,7 +423,7 @@ impl Contents<'_> {
         }
     }
 
-    fn summary(&self, campaign: &shown::Campaign, page: String) -> Summary {
+    fn summary(&self, campaign: &shown::Campaign, directory: &Path, page: String) -> Summary {
         let night = &self.report.findings.night;
         let header = &night.plan.header;
         let started = night
@@ -430,6 +455,21 @@ impl Contents<'_> {
             subjects: night.subjects().into_iter().map(|subject| subject.name).collect(),
             read_modes: modes.collect::<BTreeSet<_>>().into_iter().collect(),
             signatures: tonight.map(|sighting| sighting.signature.id.clone()).collect(),
+            verdicts: campaign
+                .nights
+                .iter()
+                .map(|it| (it.name.clone(), it.verdict))
+                .collect(),
+            bugs: Vec::from_iter(self.report.bugs.iter().map(|bug| {
+                ListedBug {
+                    id: bug.id.clone(),
+                    nights: [bug.first_seen.clone(), bug.last_seen.clone()],
+                    run: bug
+                        .run
+                        .as_ref()
+                        .map(|run| run.strip_prefix(directory).unwrap_or(run).to_owned()),
+                }
+            })),
             part: self.part.clone(),
             file: self.file.clone(),
         }
