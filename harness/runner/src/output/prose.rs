@@ -54,17 +54,51 @@ fn is_not(claim: &str) -> String {
     }
 }
 
+/// Whether this is the name that the only read mode of a system gets if its file names none.
+fn is_unnamed(read_mode: &str) -> bool {
+    matches!(read_mode, "read" | "default")
+}
+
+/// A read mode as the subject of a sentence.
+#[must_use]
+pub fn subject_of(read_mode: &str) -> &str {
+    if is_unnamed(read_mode) {
+        "the history"
+    } else {
+        read_mode
+    }
+}
+
+/// Its reads as the subject.
+#[must_use]
+pub fn reads_of(read_mode: &str) -> String {
+    match is_unnamed(read_mode) {
+        true => "reads".to_owned(),
+        false => format!("{read_mode} reads"),
+    }
+}
+
 /// Says that the reads of a mode violate a claim.
 #[must_use]
 pub fn breaks(read_mode: &str, claim: &str) -> String {
+    let subject = subject_of(read_mode);
     match claim {
-        OWN_RULE => format!("{read_mode} violates the workload's invariant"),
+        OWN_RULE => format!("{subject} violates the workload's invariant"),
         splitbrain_reports::assertions::SATISFIED => format!("{read_mode} failed"),
-        EVENTUAL => format!("{read_mode} is not eventually consistent"),
-        LEGAL => format!("{read_mode} returned results that no order of the writes can produce"),
+        EVENTUAL => format!("{subject} is not eventually consistent"),
+        LEGAL => format!("{subject} has results that no order of the writes can produce"),
         // Some read modes are named after their claim.
         model if model == read_mode => format!("read mode {model} violates its claim"),
-        model => format!("{read_mode} {}", is_not(model)),
+        model => format!("{subject} {}", is_not(model)),
+    }
+}
+
+/// The same with the name of the anomaly, unless that says no more.
+#[must_use]
+pub fn headline(read_mode: &str, claim: &str, anomaly: Option<&str>) -> String {
+    match anomaly.filter(|name| !name.starts_with("violation")) {
+        Some(name) => format!("{} ({name})", breaks(read_mode, claim)),
+        None => breaks(read_mode, claim),
     }
 }
 
@@ -106,7 +140,7 @@ pub fn counterexample(example: &Counterexample, width: usize) -> String {
         }
     }
     let what = match example.read_mode.as_str() {
-        "" => "The history".to_owned(),
+        mode if mode.is_empty() || is_unnamed(mode) => "The history".to_owned(),
         mode => format!("Read mode {mode}"),
     };
     let key = (example.shown_key()).map_or_else(String::new, |key| format!(": key {key}"));
@@ -281,5 +315,18 @@ the read began
     #[test]
     fn a_paragraph_has_a_hanging_indent() {
         assert_eq!(paragraph("a bc def", 2, 9), "  a bc\n    def\n");
+    }
+
+    #[test]
+    fn a_headline_has_no_internal_name() {
+        assert_eq!(
+            headline("read", OWN_RULE, Some("violation-orders")),
+            "the history violates the workload's invariant"
+        );
+        assert_eq!(
+            headline("lease", "linearizable", Some("stale-read")),
+            "lease is not linearizable (stale-read)"
+        );
+        assert_eq!([reads_of("read"), reads_of("lease")], ["reads", "lease reads"]);
     }
 }

@@ -10,6 +10,7 @@ use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 use super::{Checks, Faults};
 use crate::assess::names::{FAULTS_REACHED_SYSTEM, SCOPES_REACHED};
 use crate::blame::is_of_updates;
+use crate::output::{headline, reads_of, subject_of};
 use crate::workload::ops::OWN_RULE;
 
 /// What a bug does.
@@ -326,12 +327,14 @@ impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Other { subject, .. } if let Some(name) = self.rule_name() => {
-                write!(f, "{subject} violates the rule `{name}`")
+                write!(f, "{} violates the rule `{name}`", subject_of(subject))
             }
             Self::Updates => f.write_str("updates are lost or get wrong responses"),
-            Self::StaleReads { subject, rule } => write!(f, "{subject} reads are stale, which is not {rule}"),
+            Self::StaleReads { subject, rule } => {
+                write!(f, "{} are stale, which is not {rule}", reads_of(subject))
+            }
             Self::MissedWrites { subject, rule } => {
-                write!(f, "{subject} reads miss writes, which is not {rule}")
+                write!(f, "{} miss writes, which is not {rule}", reads_of(subject))
             }
             Self::Other {
                 kind,
@@ -340,12 +343,12 @@ impl fmt::Display for Symptom {
                 anomaly,
                 message,
             } => {
-                let anomaly = anomaly.as_deref().unwrap_or("no details");
+                let anomaly = anomaly.as_deref();
                 match kind {
-                    FindingKind::Crash => write!(f, "a node {anomaly}"),
+                    FindingKind::Crash => write!(f, "a node {}", anomaly.unwrap_or("crashed")),
                     FindingKind::CorruptResponse => f.write_str("a response is corrupt"),
                     FindingKind::Assertion => write!(f, "{subject} fails"),
-                    _ => write!(f, "{} ({anomaly})", crate::output::breaks(subject, rule)),
+                    _ => f.write_str(&headline(subject, rule, anomaly)),
                 }?;
                 message.iter().try_for_each(|message| write!(f, ": {message}"))
             }

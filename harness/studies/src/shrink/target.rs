@@ -107,13 +107,14 @@ fn load_start_ns(results: &RunResults, schedule: &Schedule) -> u64 {
 
 impl std::fmt::Display for Target {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match (self.read_mode.as_str(), self.model.as_str()) {
-            ("node", "running") => f.write_str("node crashed")?,
-            (subject, rule) => write!(f, "{subject} not {rule}")?,
-        }
-        match &self.anomaly {
-            Some(anomaly) => write!(f, " ({anomaly})"),
-            None => Ok(()),
+        match (
+            self.read_mode.as_str(),
+            self.model.as_str(),
+            self.anomaly.as_deref(),
+        ) {
+            ("node", "running", None) => f.write_str("node crashed"),
+            ("node", "running", Some(how)) => write!(f, "node crashed ({how})"),
+            (subject, rule, anomaly) => f.write_str(&crate::output::headline(subject, rule, anomaly)),
         }
     }
 }

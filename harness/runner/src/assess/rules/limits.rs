@@ -76,8 +76,12 @@ fn of_test(plan: &Plan) -> Vec<Limit> {
     }
     if plan.has_unread_spare() {
         let detail = "no client reads from the spare node, so its data is unchecked";
-        let advice =
-            "use the workload register, with a --concurrency of three clients per node and read mode";
+        let advice = match plan.ops() {
+            None => "raise --concurrency to three clients per node and read mode",
+            Some(_) => {
+                "use the workload register, with a --concurrency of three clients per node and read mode"
+            }
+        };
         limits.push(Limit::of_configuration("spare", detail, Some(advice.to_owned())));
     }
     if plan.upgrade_to.is_some() && !plan.faults.kinds.contains(&FaultKind::Upgrade) {

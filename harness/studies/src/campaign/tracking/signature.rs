@@ -154,7 +154,11 @@ impl fmt::Display for Signature {
         } = self;
         match self.is_warning() {
             true => write!(f, "{subject} warning: {anomaly}"),
-            false => write!(f, "{subject} {read_mode} not {model}: {anomaly}"),
+            false => write!(
+                f,
+                "{subject}: {}",
+                crate::output::headline(read_mode, model, Some(anomaly))
+            ),
         }
     }
 }

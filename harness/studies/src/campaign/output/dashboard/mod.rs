@@ -394,7 +394,7 @@ impl Contents<'_> {
                 subject: signature.subject.clone(),
                 planted: sighting.planted,
                 read_mode: signature.read_mode.clone(),
-                model: signature.model.clone(),
+                model: crate::output::broken(&signature.model),
                 anomaly: signature.anomaly.clone(),
                 shapes: shapes(sighting),
                 state: self.state(sighting.state),
