@@ -1,5 +1,6 @@
 //! Which files a power failure affected, as sentences of evidence.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -13,7 +14,9 @@ use crate::node::Node;
 pub const DATA_LOSS: &str = "data loss: ";
 /// The prefix of the sentence that a node has never synced.
 pub const NO_SYNC: &str = "no sync: ";
-/// How many files of a node are listed, the largest losses first.
+/// How many files that lost everything precede the others. More would hide a log that lost acknowledged writes.
+const EMPTIED_MAX: usize = 2;
+/// How many files of a node are listed.
 const FILES_MAX: usize = 20;
 
 /// A file before a power failure.
@@ -57,6 +60,22 @@ fn renames(node: Node, inventory: &Inventory, remaining: &[(Ino, PathBuf)]) -> V
         Some(format!("{node} lost {what}, whose directory it had not synced"))
     };
     inventory.0.iter().filter_map(rename).take(FILES_MAX).collect()
+}
+
+/// Sorts files with their lost bytes, which are `None` if the file is gone. The largest that were removed or never synced come
+/// first. The others follow by their last sync, because a server syncs its log most often.
+fn sort(losses: &mut [(Option<usize>, &Before)]) {
+    let size = |(bytes, before): &(Option<usize>, &Before)| Reverse(bytes.unwrap_or(before.unsynced));
+    let is_emptied = |(bytes, before): &(Option<usize>, &Before)| {
+        before.unsynced > 0 && (bytes.is_none() || before.since_sync.is_none())
+    };
+    losses.sort_by_key(|loss| (!is_emptied(loss), size(loss)));
+    let first = losses
+        .iter()
+        .take(EMPTIED_MAX)
+        .filter(|loss| is_emptied(loss))
+        .count();
+    losses[first..].sort_by_key(|loss| (loss.1.since_sync.unwrap_or(Duration::MAX), size(loss)));
 }
 
 impl Disk {
@@ -115,14 +134,7 @@ impl Disk {
             .map(|before| (lost(before), before))
             .filter(|(bytes, _)| *bytes != Some(0))
             .collect();
-        // A server syncs its log most often, and can rebuild its larger files from it.
-        losses.sort_by_key(|(bytes, before)| {
-            let bytes = bytes.unwrap_or(before.unsynced);
-            (
-                before.since_sync.unwrap_or(Duration::MAX),
-                std::cmp::Reverse(bytes),
-            )
-        });
+        sort(&mut losses);
         sentences.extend(losses.iter().take(FILES_MAX).map(|(bytes, before)| {
             let what = bytes.map_or("the whole file".to_owned(), |bytes| {
                 format!("{bytes} unsynced bytes of")
@@ -166,6 +178,29 @@ mod tests {
                 "n1 lost the rename of `log.tmp` to `log`, whose directory it had not synced",
                 "n1 lost the replacement of `snapshot`, whose directory it had not synced",
             ]
+        );
+    }
+
+    #[test]
+    fn a_file_that_lost_everything_precedes_the_tails_of_logs() {
+        let files = [
+            ("old.log", 10, Some(900)),
+            ("wal", 10, Some(5)),
+            ("pid", 4, None),
+            ("snap", 3_000, None),
+            ("tmp", 50, None),
+        ];
+        let files = files.map(|(path, unsynced, ms)| Before {
+            ino: 0,
+            path: path.into(),
+            unsynced,
+            since_sync: ms.map(Duration::from_millis),
+        });
+        let mut losses = files.each_ref().map(|it| (Some(it.unsynced), it));
+        sort(&mut losses);
+        assert_eq!(
+            losses.map(|(_, it)| it.path.to_str().unwrap()),
+            ["snap", "tmp", "wal", "old.log", "pid"]
         );
     }
 }

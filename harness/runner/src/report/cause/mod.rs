@@ -359,7 +359,7 @@ fn describe(results: &RunResults, fault: &FaultRecord) -> Vec<Entry> {
     let of_nodes = all.chunk_by(|a, b| a.0 == b.0);
     let listed = of_nodes
         .take(DISKS_MAX)
-        .flat_map(|of_node| of_node.iter().take(2));
+        .flat_map(|of_node| of_node.iter().take(LISTED_MAX));
     let mut disks: Vec<String> = listed.map(|(_, text)| text.clone()).collect();
     let omitted = (all.len() - disks.len()) as u64;
     disks.extend((omitted > 0).then(|| format!("the event log lists {}", plural(omitted, "more file"))));
