@@ -1,5 +1,6 @@
 //! The end of a log file.
 
+use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -89,6 +90,8 @@ pub(super) fn select_tail<'a>(all: impl Iterator<Item = &'a str>, count: usize) 
             needs_frame = false;
         }
     }
+    let folded = fold(&lines);
+    let lines = Vec::from_iter(folded.iter().map(AsRef::as_ref));
     // A long dump must displace neither the reason for it nor its frame.
     let reason = fatal_line(&lines);
     let frame = reason.and_then(|from| (from..lines.len()).find(|at| is_of_program(lines[*at])));
@@ -100,6 +103,23 @@ pub(super) fn select_tail<'a>(all: impl Iterator<Item = &'a str>, count: usize) 
     places.truncate(count);
     places.sort_unstable();
     places.into_iter().map(|at| without_colors(lines[at])).collect()
+}
+
+/// Replaces the middle of each run of lines that differ only in their digits, so that repetitions displace nothing else.
+fn fold<'a>(lines: &[&'a str]) -> Vec<Cow<'a, str>> {
+    let letters = |line: &'a str| line.chars().filter(|it| !it.is_ascii_digit());
+    let runs = lines.chunk_by(|one, next| letters(one).eq(letters(next)));
+    runs.flat_map(|run| match run {
+        [first, middle @ .., last] if middle.len() > 2 => {
+            vec![
+                (*first).into(),
+                format!("[{} similar lines]", middle.len()).into(),
+                (*last).into(),
+            ]
+        }
+        _ => run.iter().map(|line| Cow::Borrowed(*line)).collect(),
+    })
+    .collect()
 }
 
 fn fatal_line(lines: &[impl AsRef<str>]) -> Option<usize> {
@@ -317,5 +337,17 @@ mod tests {
                 Some(reason)
             );
         }
+    }
+
+    #[test]
+    fn repetitions_do_not_displace_the_line_before_them() {
+        let retries = Vec::from_iter((1..=50).map(|attempt| format!("retry {attempt}")));
+        let lines = ["cannot open the log"]
+            .into_iter()
+            .chain(retries.iter().map(String::as_str));
+        assert_eq!(
+            select_tail(lines, 5),
+            ["cannot open the log", "retry 1", "[48 similar lines]", "retry 50"]
+        );
     }
 }

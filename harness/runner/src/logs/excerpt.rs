@@ -19,7 +19,7 @@ const PATTERNS_MAX: usize = 50_000;
 const PASSING_RUNS_MAX: usize = 3;
 /// A report shows this much of a line.
 const ROW_CHARS_MAX: usize = 600;
-/// A node's lines of one pattern are folded after this many within `FOLD_NS`.
+/// A node's lines of one pattern are folded after this many, until they pause for `FOLD_NS`, or the harness has an event.
 const SHOWN_REPETITIONS: u32 = 3;
 const FOLD_NS: u64 = 2 * SECOND_NS;
 /// Faults, roles and new patterns stay in a report if they are this many times further from the anomaly than other lines.
@@ -86,6 +86,7 @@ pub(crate) fn select(
             entry.text.replace_range(end.., "…");
         }
         if source::is_harness(&entry.source) {
+            rows.repetitions.clear();
             rows.add(Row::new(entry, false), None, true, focus);
             continue;
         }
@@ -150,7 +151,7 @@ struct Rows {
     kept: BTreeMap<Rank, Row>,
     bytes: usize,
     events: u64,
-    /// For each node and pattern: when its current repetitions began, their number, and the last that has a row.
+    /// For each node and pattern: when it last occurred, the number of its repetitions, and the last that has a row.
     repetitions: HashMap<(Option<String>, u64), (u64, u32, Rank)>,
 }
 
@@ -170,12 +171,12 @@ impl Rows {
             if self.repetitions.len() >= PATTERNS_MAX {
                 self.repetitions.clear();
             }
-            let (since_ns, count, last) = self
+            let (last_ns, count, last) = self
                 .repetitions
                 .entry((row.entry.node.clone(), pattern))
                 .or_insert((time, 0, rank));
-            if time.saturating_sub(*since_ns) > FOLD_NS {
-                (*since_ns, *count) = (time, 0);
+            if time.saturating_sub(std::mem::replace(last_ns, time)) > FOLD_NS {
+                *count = 0;
             }
             if *count == SHOWN_REPETITIONS {
                 self.kept.entry(*last).and_modify(|row| row.folded += 1);
