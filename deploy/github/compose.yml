@@ -2,7 +2,7 @@
 # Copy this file to .github/workflows/, and action/action.yml to .github/actions/splitbrain/.
 #
 # Set the repository variable SPLITBRAIN_GIT to the URL of Splitbrain's Git repository, and SPLITBRAIN_VERSION to the
-# tag or full commit ID to install. Without the latter, the workflow installs the newest release.
+# full ID of the commit to install. Without the latter, the installed version can change between runs.
 name: fault tests
 
 on:

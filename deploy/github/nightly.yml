@@ -3,7 +3,7 @@
 # The artifact nights.tar.gz has the dashboard, campaign.html, and the runs that it links to.
 #
 # Set the repository variable SPLITBRAIN_GIT to the URL of Splitbrain's Git repository, and SPLITBRAIN_VERSION to the
-# tag or full commit ID to install. Without the latter, the workflow installs the newest release.
+# full ID of the commit to install. Without the latter, the installed version can change between runs.
 name: nightly campaign
 
 on:

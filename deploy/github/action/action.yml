@@ -1,14 +1,14 @@
 # The workflows in Splitbrain's recipes expect this file at .github/actions/splitbrain/action.yml, where
 # `splitbrain init github` writes it. It uses sudo only to prepare the runner. Tests do not run as root.
 name: Set up Splitbrain
-description: Prepares an Ubuntu runner for Splitbrain, and installs a release's binary or a cached build.
+description: Prepares an Ubuntu runner for Splitbrain, and installs a cached build or a release's binary.
 
 inputs:
   repository:
     description: The URL of Splitbrain's Git repository.
     required: true
   version:
-    description: A tag, a branch or a full commit ID. The default is the newest release tag, or else the default branch.
+    description: A full commit ID, a branch or a tag. Defaults to the newest release if any, or else the default branch.
     default: ""
 
 outputs:
@@ -70,7 +70,7 @@ runs:
         cd splitbrain-source
         if ! git fetch -q --depth 1 "$REPOSITORY" "${VERSION:-HEAD}"; then
           echo "::error::Cannot fetch ${VERSION:-HEAD} of Splitbrain. The input 'repository' must be readable" \
-            "without credentials, and 'version' must be a tag, a branch or a full commit ID."
+            "without credentials, and 'version' must be a full commit ID, or a branch or tag that exists."
           exit 1
         fi
         git checkout -q FETCH_HEAD
