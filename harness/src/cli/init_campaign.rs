@@ -79,7 +79,7 @@ pub(super) fn init(
         (
             text,
             "Set BUILD_COMMAND in the workflow. On GitHub, set the repository variables\n\
-             SPLITBRAIN_GIT to Splitbrain's Git URL, and SPLITBRAIN_VERSION to a release tag."
+             SPLITBRAIN_GIT to Splitbrain's Git URL, and SPLITBRAIN_VERSION to a full commit ID."
                 .to_owned(),
         )
     } else {

@@ -132,12 +132,13 @@ fn every_link_and_anchor_resolves() {
 }
 
 #[test]
-fn the_readme_links_to_every_page() {
-    let linked = links(&fs::read_to_string(root().join("README.md")).unwrap());
+fn the_index_links_to_every_page() {
+    let mut linked = links(&fs::read_to_string(root().join("docs/index.md")).unwrap());
+    linked.push("index.md".to_owned());
     for (name, _) in pages() {
         assert!(
-            !name.starts_with("docs") || linked.iter().any(|link| Path::new(link) == name.as_path()),
-            "add {} to the table in README.md",
+            !name.starts_with("docs") || linked.iter().any(|link| Path::new("docs").join(link) == name),
+            "add {} to docs/index.md",
             name.display()
         );
     }

@@ -2,7 +2,7 @@
 //!
 //! In a closed loop, a slow system slows its clients down, so they send fewer requests exactly when latency is
 //! high (coordinated omission). In an open loop, requests arrive on a schedule that the system cannot
-//! influence. A request that finds no free client waits, and the wait counts as latency.
+//! influence. A request that finds no free client waits, and the run reports that wait.
 
 use std::fmt;
 use std::str::FromStr;

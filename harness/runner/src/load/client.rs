@@ -271,7 +271,7 @@ impl Client {
         }
     }
 
-    /// Invokes and records one operation. In an open loop, its latency counts from `due_ns`.
+    /// Invokes and records one operation. In an open loop, it has waited for this client since `due_ns`.
     pub(super) async fn invoke(&mut self, op: &Op, due_ns: Option<u64>) -> io::Result<Invoked> {
         // The operation may be the placeholder of a generator that has failed.
         if op.is_local()

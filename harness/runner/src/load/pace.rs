@@ -9,7 +9,7 @@ use crate::history::Clock;
 use crate::workload::Arrivals;
 
 /// How late the runtime's timer may wake a sleeper. Clients wake so much earlier, and what they ask before it is
-/// due counts as having arrived then: arrivals blur by a millisecond, rather than latencies grow by one.
+/// due counts as having arrived then: arrivals blur by a millisecond, rather than waits grow by one.
 const TIMER_GRAIN_NS: u64 = 1_000_000;
 
 /// The pace of a load.

@@ -54,6 +54,7 @@ pub(super) const FILES: &[(&str, &[u8])] = embed! {
     "docs/guides/troubleshooting.md"
     "docs/guides/your-own-system.md"
     "docs/guides/your-own-workload.md"
+    "docs/index.md"
     "docs/internals/adding.md"
     "docs/internals/checker.md"
     "docs/internals/fault-injection.md"

@@ -116,7 +116,10 @@ pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
         .filter_map(|it| Some((it.directory.clone(), it.summary.clone()?)));
     for (directory, summary) in Vec::from_iter(summaries) {
         let dashboard = directory.join(Path::new(&summary.page).file_name().unwrap_or_default());
-        for entry in entries.iter_mut() {
+        for entry in entries
+            .iter_mut()
+            .filter(|it| it.directory.starts_with(&directory))
+        {
             let night = entry
                 .night
                 .as_ref()
