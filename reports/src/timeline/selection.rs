@@ -254,6 +254,7 @@ mod tests {
             staleness,
             concurrency: 4,
             configuration: &[],
+            untested: &[],
             logs: &[],
             dashboard: None,
         };

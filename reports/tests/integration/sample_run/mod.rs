@@ -62,6 +62,7 @@ impl SyntheticRun {
             staleness: &self.staleness,
             concurrency: self.concurrency,
             configuration: &self.configuration,
+            untested: &[],
             logs: &[],
             dashboard: None,
         }
