@@ -113,6 +113,7 @@ fn claim(history: &History, staleness: &[ReadStaleness], mode: usize) -> Claim {
         staleness: StalenessFigures {
             reads,
             stale_reads: stale.len() as u64,
+            load_reads: None,
             stale_per_million: stale.len() as f64 * 1e6 / reads.max(1) as f64,
             versions_behind_max: worst(|read| read.versions_behind as f64) as u64,
             versions_behind_p99: if stale.is_empty() { 0 } else { 7 },
