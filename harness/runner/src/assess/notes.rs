@@ -173,7 +173,7 @@ fn statistics(run: &Recording) -> Vec<String> {
     if plan.load.rate.is_some() && facts.load_end_ns.is_some() {
         let waits = &facts.load.waits;
         notes.push(format!(
-            "before their invocation, requests waited {:.1} ms (p50), {:.1} ms (p99), {:.0} ms (max) for a \
+            "open loop: before their invocation, requests waited {:.1} ms (p50), {:.1} ms (p99), {:.0} ms (max) for a \
              free client, and {} were never sent",
             waits.p50, waits.p99, waits.max, facts.load.unsent
         ));
