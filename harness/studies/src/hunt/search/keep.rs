@@ -248,10 +248,13 @@ mod tests {
             (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), Some(missed_writes));
             title(&samples::run(&[finding]))
         };
-        assert_eq!(title(MissedWrites::Survived), "log not linearizable (stale-read)");
+        assert_eq!(
+            title(MissedWrites::Survived),
+            "log is not linearizable (stale-read)"
+        );
         assert_eq!(
             title(MissedWrites::Lost),
-            "log not linearizable (stale-read) after lost writes"
+            "log is not linearizable (stale-read) after lost writes"
         );
     }
 }
