@@ -39,7 +39,7 @@ fn verdict_and_new_failures_come_first_and_all_sections_are_present() {
         .map(|part| html.find(part).unwrap_or_else(|| panic!("{part}")))
         .collect();
     assert!(places.is_sorted(), "{places:?}");
-    assert_eq!(html.matches("<svg").count(), 4);
+    assert_eq!(html.matches("<svg").count(), 2 * 4);
     // A table behind the plots, a row a night.
     let (_, table) = html.split_once("id=\"figures\"").unwrap();
     assert_eq!(

@@ -190,7 +190,7 @@ fn a_comparison_as_it_is_shown() {
 #[test]
 fn every_plot_is_drawn_where_there_is_something_to_draw() {
     let page = comparison_page(&comparison());
-    assert_eq!(page.matches("<svg width=").count(), 5);
+    assert_eq!(page.matches("<svg width=").count(), 2 * 5);
     assert!(!page.contains("NaN") && !page.contains("could not be rendered"));
     assert!(!page.contains("No read was provably stale"));
 }
