@@ -149,7 +149,7 @@ impl Resolver<'_, '_> {
                                 None if choice.candidates.has_initial => Some(INITIAL),
                                 None => choice.likeliest().next(),
                             },
-                        )
+                        );
                     }
                     Some(Schedule::Refuted(core)) if self.open.contains(&level) => {
                         self.violated.push((level, Some(facts.around(&core).call)));

@@ -151,7 +151,7 @@ impl OpGenerator for Rows {
                 None => {
                     self.has_read_back |= items(&step[2])
                         .iter()
-                        .any(|row| requested.iter().all(|own| own[2] != row[1]))
+                        .any(|row| requested.iter().all(|own| own[2] != row[1]));
                 }
             }
         }
