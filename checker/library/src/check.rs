@@ -72,7 +72,7 @@ pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limi
                     return Report::invalid(Counterexample::new(&model, part, culprit, dead.first()));
                 }
                 Decided::Unknown(LimitExceeded::Memory, _) if bytes < limits.memory_bytes => {
-                    undecided.push(part)
+                    undecided.push(part);
                 }
                 Decided::Unknown(exceeded, _) => limit = Some(exceeded),
                 Decided::Refuted(Refuted::ByShortcut(_)) | Decided::Disagreement => {

@@ -74,7 +74,7 @@ fn a_failed_assertion_prints_the_counterexample() {
         before
     };
     thread::scope(|scope| {
-        (0..2).for_each(|_| _ = scope.spawn(|| recorder.record(Op::Put("a", 1), racy_put)))
+        (0..2).for_each(|_| _ = scope.spawn(|| recorder.record(Op::Put("a", 1), racy_put)));
     });
     let report = recorder.check(Map::default());
     let text = message(catch_unwind(|| report.assert_valid()).unwrap_err());
@@ -93,9 +93,9 @@ fn a_dropped_operation_may_take_effect_and_a_failed_one_may_not() {
         let recorder = Recorder::new();
         let put = recorder.begin(Op::Put("a", 1));
         if has_failed {
-            put.fail()
+            put.fail();
         } else {
-            drop(put)
+            drop(put);
         }
         recorder.record(Op::Get("a"), || None);
         recorder.record(Op::Get("a"), || read);
