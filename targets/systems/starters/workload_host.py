@@ -556,8 +556,14 @@ def until_compared(check: Callable[..., Any], watched: Collection[str]) -> Calla
         def __ne__(self, other: object) -> bool:
             return not self == other
 
+        def __getattribute__(self, method: str) -> Any:
+            # A method such as `startswith` may select any name.
+            if not method.startswith("__"):
+                comparisons.append(method)
+            return super().__getattribute__(method)
+
         def __hash__(self) -> int:
-            # A set or a dictionary may contain any name.
+            # So may a set or a dictionary.
             comparisons.append(str(self))
             return super().__hash__()
 
