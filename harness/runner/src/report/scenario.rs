@@ -33,7 +33,7 @@ pub fn describe_faults(results: &RunResults, schedule: &Schedule) -> Option<Stri
     ))
 }
 
-/// The last fault that was injected before the counterexample ended, or else before the run did.
+/// The last fault whose injection began before the counterexample ended, or else before the run did.
 #[must_use]
 pub fn preceding_fault(results: &RunResults) -> Option<&FaultRecord> {
     let ops = results.counterexample.iter().flat_map(|found| &found.ops);
@@ -41,7 +41,7 @@ pub fn preceding_fault(results: &RunResults) -> Option<&FaultRecord> {
     let earlier = results
         .faults
         .iter()
-        .filter(|fault| end_ns.is_none_or(|end_ns| fault.start_ns <= end_ns));
+        .filter(|fault| end_ns.is_none_or(|end_ns| fault.felt_ns().start <= end_ns));
     earlier.max_by_key(|fault| fault.start_ns)
 }
 

@@ -294,7 +294,7 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: 
         felt.end.saturating_add(BEFORE_NS) >= zero && end.is_none_or(|end| felt.start <= end)
     };
     let mut near: Vec<&FaultRecord> = faults.iter().filter(is_near).collect();
-    near.sort_by_key(|fault| fault.start_ns);
+    near.sort_by_key(|fault| fault.felt_ns().start);
     if near.is_empty() {
         return "No fault was active at or shortly before the violation.".to_owned();
     }
@@ -314,7 +314,7 @@ fn faults(faults: &[FaultRecord], example: Option<&Counterexample>, anomaly_ns: 
         let _ = writeln!(
             text,
             "- from {:.2} {until}, on {}: {what} (`{}`)",
-            seconds(fault.start_ns),
+            seconds(fault.felt_ns().start),
             fault.nodes.join(", "),
             fault.variant
         );

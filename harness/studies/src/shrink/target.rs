@@ -71,7 +71,7 @@ impl Target {
         let last = preceding_fault(results).filter(|_| schedule.triggers().next().is_some());
         if let Some(last) = last {
             let scheduled = schedule.events.iter().find(|scheduled| scheduled.id == last.id)?;
-            return Some(scheduled.start_ms + (end_ns - last.start_ns).div_ceil(NS_PER_MS));
+            return Some(scheduled.start_ms + end_ns.saturating_sub(last.start_ns).div_ceil(NS_PER_MS));
         }
         let seen_ns = end_ns.saturating_sub(load_start_ns(results, schedule));
         Some(seen_ns.div_ceil(NS_PER_MS))

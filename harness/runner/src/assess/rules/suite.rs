@@ -67,7 +67,7 @@ pub(crate) fn assertions(suite: &SuiteOutcome, faults: &[FaultRecord]) -> Vec<As
                 || "still active".to_owned(),
                 |end_ns| format!("healed at {:.1} s", end_ns as f64 / 1e9),
             );
-            let (start, nodes) = (fault.start_ns as f64 / 1e9, fault.nodes.join(", "));
+            let (start, nodes) = (fault.felt_ns().start as f64 / 1e9, fault.nodes.join(", "));
             violation.faults.push(format!(
                 "{start:.1} s: {} {} ({nodes}), {end}",
                 fault.kind, fault.variant

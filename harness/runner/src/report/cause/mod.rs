@@ -290,7 +290,7 @@ fn recent_at<'a>(faults: &'a [FaultRecord], node: &str, end_ns: u64) -> Option<&
     const RESTART_MAX_NS: u64 = 10 * SECOND_NS;
     let of_node = faults
         .iter()
-        .filter(|it| it.start_ns <= end_ns && it.nodes.iter().any(|name| name == node));
+        .filter(|it| it.felt_ns().start <= end_ns && it.nodes.iter().any(|name| name == node));
     let last = of_node.max_by_key(|it| it.felt_ns().end)?;
     (last.felt_ns().end.saturating_add(RESTART_MAX_NS) >= end_ns).then_some(last)
 }
