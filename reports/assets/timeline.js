@@ -114,7 +114,7 @@ class Timeline extends Stage {
     this.select(next, true);
   }
 
-    toViolation() {
+  toViolation() {
     this.jump(this.data.culprits);
     if (this.selected !== null) this.showAll(this.data.members);
   }

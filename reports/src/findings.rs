@@ -1,9 +1,13 @@
 //! The findings and counterexamples of a run's page. Each sentence appears once, and other pages can link to each finding.
 
+use std::collections::BTreeSet;
+
+use splitbrain_check::OWN_RULE;
+
 use crate::assessment::Finding;
 use crate::counterexample::CounterexampleView;
 use crate::report::RunData;
-use crate::results::{Claim, ClaimVerdict, Counterexample, RunResults};
+use crate::results::{Claim, ClaimVerdict, Counterexample, CounterexampleOp, RunResults};
 
 impl RunResults {
     /// The violated claims that have operations to show, beginning with that of [`Self::counterexample`].
@@ -119,9 +123,19 @@ pub(crate) fn counterexamples(report: &RunData<'_>) -> Vec<(String, Counterexamp
     all
 }
 
+/// The name of a claim on a page.
+pub(crate) fn model_name(model: &str) -> &str {
+    if model == OWN_RULE {
+        "the workload's invariant"
+    } else {
+        model
+    }
+}
+
 /// A counterexample on the page.
 pub(crate) struct Block<'a> {
     pub(crate) id: &'a str,
+    pub(crate) heading: String,
     pub(crate) view: CounterexampleView<'a>,
     /// Its explanation, unless the verdict's reason has that.
     pub(crate) reason: Option<&'a str>,
@@ -129,8 +143,15 @@ pub(crate) struct Block<'a> {
 
 impl<'a> Block<'a> {
     pub(crate) fn new(report: &RunData<'_>, (id, found): &'a (String, Counterexample)) -> Self {
+        let key = found.shown_key().map(|key| format!(", key {key}"));
         Self {
             id,
+            heading: format!(
+                "{}{}, checked against: {}",
+                found.read_mode,
+                key.unwrap_or_default(),
+                model_name(&found.model)
+            ),
             view: CounterexampleView::new(found, report.span()),
             reason: (!report.results.reason.contains(&found.reason)).then_some(&found.reason),
         }

@@ -296,6 +296,8 @@ struct ClaimRow<'a> {
     claim: &'a Claim,
     badge: Badge,
     strongest: &'a str,
+    /// Whether the read mode's promise adds to the name of the claim. A workload's invariant has nothing to do with it.
+    has_promise: bool,
     reads: String,
     stale: String,
     per_million: String,
@@ -338,6 +340,9 @@ impl<'a> ClaimRow<'a> {
         Self {
             claim,
             atomicity: atomicity(staleness),
+            has_promise: !claim.promise.is_empty()
+                && claim.promise != claim.claim
+                && claim.claim != splitbrain_check::OWN_RULE,
             badge: claim_badge(claim.verdict),
             strongest: match (&claim.strongest_model, claim.verdict) {
                 (Some(model), _) => model,
@@ -348,6 +353,7 @@ impl<'a> ClaimRow<'a> {
             stale: count(staleness.stale_reads),
             per_million: quantity(staleness.stale_per_million),
             per_million_of: match staleness.load_reads {
+                _ if staleness.stale_reads == 0 => String::new(),
                 Some(reads) if reads == staleness.reads => String::new(),
                 Some(reads) => {
                     let stale = (staleness.stale_per_million * reads as f64 / 1e6).round();

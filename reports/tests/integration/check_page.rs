@@ -324,7 +324,7 @@ fn the_counterexample_fits_any_screen() {
     for width in [400, 1280] {
         let mut browser = browser::start(width, 900);
         browser.open_file(&file, "window.historyView");
-        let fits = "(() => { const box = document.getElementById('counterexample-drawing'); \
+        let fits = "(() => { const box = document.querySelector('.drawing'); \
             const shown = [...box.querySelectorAll('svg')].filter((svg) => svg.getBoundingClientRect().width > 0); \
             const texts = [...shown[0].querySelectorAll('text')].map((text) => text.getBoundingClientRect()); \
             return shown.length === 1 && box.scrollLeft === 0 && box.scrollWidth <= box.clientWidth \

@@ -262,6 +262,7 @@ fn the_rate_of_stale_reads_names_its_reads() {
     let mut run = sample_run::run(5, 2_000);
     let figures = &mut run.results.claims[0].staleness;
     (figures.reads, figures.load_reads, figures.stale_per_million) = (2_293, Some(1_905), 219e6 / 1_905.0);
+    figures.stale_reads = 219;
     assert!(run_page(&run.report()).contains("219 of 1,905 before the final reads"));
     run.results
         .claims

@@ -100,7 +100,8 @@ fn untested(plan: &Plan, results: &RunResults) -> Vec<String> {
         kinds if kinds.is_empty() => "Faults: none took effect".to_owned(),
         kinds => format!("Faults other than {}", kinds.join(", ")),
     };
-    let modes = (!skipped.is_empty()).then(|| format!("Other read modes: {}", skipped.join(", ")));
+    let modes = (!skipped.is_empty() && !plan.is_driverless())
+        .then(|| format!("Other read modes: {}", skipped.join(", ")));
     modes.into_iter().chain([faults]).collect()
 }
 
