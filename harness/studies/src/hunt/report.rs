@@ -20,6 +20,7 @@ use super::record::{Found, Record};
 use crate::bugs::stored_results;
 use crate::exit::Exit;
 use crate::output;
+use crate::store::DASHBOARD_LINK;
 
 /// The page, in the hunt's directory.
 pub(crate) const PAGE: &str = "hunt.html";
@@ -89,6 +90,10 @@ const FINDINGS: &str = "findings";
 fn link(directory: &Path, run: &Path, quote: &str) -> Option<ReportLink> {
     let relative = match run.strip_prefix(directory) {
         Ok(within) => within.to_owned(),
+        // The report of a campaign's run links to the dashboard by its own depth, and nobody opens it through `latest`.
+        Err(_) if directory.ancestors().any(|it| it.join(DASHBOARD_LINK).exists()) => {
+            Path::new("..").join(run.strip_prefix(directory.parent()?).ok()?)
+        }
         Err(_) => {
             let name = run.strip_prefix(directory.parent()?).ok()?.iter().next()?;
             let alias = directory.join(FINDINGS).join(name);
