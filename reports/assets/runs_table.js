@@ -141,7 +141,7 @@ class RunsTable {
     const failures = this.text('failures', row);
     if (failures !== '') {
       const signature = document.createElement('span');
-      signature.textContent = `signature ${failures}`;
+      signature.textContent = `ID ${failures}`;
       cell.append(signature);
     }
     return line;

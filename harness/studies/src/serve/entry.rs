@@ -124,7 +124,8 @@ pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
                 .night
                 .as_ref()
                 .filter(|_| entry.directory.parent() == Some(&directory));
-            let verdict = night.and_then(|night| summary.verdicts.get(night)).copied();
+            let latest = |night: &String| (*night == summary.night).then_some(summary.verdict);
+            let verdict = night.and_then(|night| summary.verdicts.get(night).copied().or(latest(night)));
             let is_own = entry.summary.as_ref() == Some(&summary);
             let shows = |bug: &&ListedBug| {
                 is_own
@@ -135,7 +136,7 @@ pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
                         .is_some_and(|run| entry.directory.strip_prefix(&directory) == Ok(run))
             };
             let bugs = Vec::from_iter(summary.bugs.iter().filter(shows).map(|bug| bug.id.clone()));
-            if verdict.is_some() || !bugs.is_empty() {
+            if night.is_some_and(|night| *night <= summary.night) || !bugs.is_empty() {
                 entry.bugs.extend(bugs);
                 (entry.verdict, entry.dashboard) = (verdict.or(entry.verdict), Some(dashboard.clone()));
                 entry.words = words(entry);
