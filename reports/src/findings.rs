@@ -92,14 +92,15 @@ pub(crate) fn findings(results: &RunResults) -> Vec<FindingView<'_>> {
 pub(crate) fn counterexamples(report: &RunData<'_>) -> Vec<(String, Counterexample)> {
     let results = report.results;
     let of_claim = |claim: &Claim| {
-        let first = claim
-            .shown_by
-            .first()
-            .and_then(|op| report.history.position(op.index));
+        let key_of =
+            |op: &CounterexampleOp| Some(report.history.ops[report.history.position(op.index)?].key.0);
+        let keys = BTreeSet::from_iter(claim.shown_by.iter().map(key_of));
         // Only the key of a register is its name.
-        let key = first
-            .filter(|_| report.texts.is_empty())
-            .map(|at| report.history.ops[at].key.0);
+        let key = keys
+            .first()
+            .copied()
+            .flatten()
+            .filter(|_| keys.len() == 1 && report.texts.is_empty());
         Counterexample {
             read_mode: claim.read_mode.clone(),
             model: claim.claim.clone(),
