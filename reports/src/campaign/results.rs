@@ -134,10 +134,8 @@ pub struct Failure {
     pub planted: bool,
     /// The read mode, or several that were checked together.
     pub read_mode: String,
-    /// The violated model.
-    pub model: String,
-    /// The kind of violation.
-    pub anomaly: String,
+    /// The violated model and the anomaly, as a phrase.
+    pub headline: String,
     /// The shapes of the smallest histories that showed it, the most frequent first.
     pub shapes: Vec<Shape>,
     /// Its state in the reported nightly run.

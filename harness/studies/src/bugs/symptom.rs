@@ -222,7 +222,7 @@ impl Symptom {
         symptom
     }
 
-    /// The start of its text, which selects it among the symptoms of a run.
+    /// The text that selects it among the symptoms of a run.
     pub(super) fn selector(&self) -> String {
         match self {
             Self::Updates => "updates".to_owned(),

@@ -394,8 +394,11 @@ impl Contents<'_> {
                 subject: signature.subject.clone(),
                 planted: sighting.planted,
                 read_mode: signature.read_mode.clone(),
-                model: crate::output::broken(&signature.model),
-                anomaly: signature.anomaly.clone(),
+                headline: crate::output::headline(
+                    &signature.read_mode,
+                    &signature.model,
+                    Some(&signature.anomaly),
+                ),
                 shapes: shapes(sighting),
                 state: self.state(sighting.state),
                 first_seen: sighting.first_seen.clone(),
