@@ -167,7 +167,7 @@ pub(crate) fn of_harness(results: Option<&RunResults>, nemesis: &[NemesisEvent])
                 entries.push(fault(start_ns, format!("{name} began: {nodes}")));
                 let is_gradual = record.is_some_and(|it| it.injection().is_some());
                 entries.extend(is_gradual.then(|| fault(*time, format!("{name} is in full effect"))));
-                started.insert(id, (start_ns, name));
+                started.insert(id, (*time, name));
             }
             NemesisEvent::Stop {
                 time,

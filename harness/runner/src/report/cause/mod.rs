@@ -363,9 +363,12 @@ fn describe(results: &RunResults, fault: &FaultRecord) -> Vec<Entry> {
     let mut disks: Vec<String> = listed.map(|(_, text)| text.clone()).collect();
     let omitted = (all.len() - disks.len()) as u64;
     disks.extend((omitted > 0).then(|| format!("the event log lists {}", plural(omitted, "more file"))));
-    let sentences = [summary].into_iter().chain(disks);
-    sentences
-        .map(|text| Entry::new(fault.felt_ns().start, None, source::FAULT, text))
+    // A node can acknowledge writes until the injection is complete.
+    let losses = disks.into_iter().map(|text| (fault.start_ns, text));
+    [(fault.felt_ns().start, summary)]
+        .into_iter()
+        .chain(losses)
+        .map(|(time, text)| Entry::new(time, None, source::FAULT, text))
         .collect()
 }
 
@@ -545,6 +548,7 @@ mod tests {
         let fault = FaultRecord {
             start_asked_ns: Some(SECOND_NS),
             start_ns: 2 * SECOND_NS,
+            data_losses: vec![("n1".to_owned(), "n1 lost a file".to_owned())],
             ..faults(&[("partition", "n1")]).remove(0)
         };
         let start = NemesisEvent::Start {
@@ -558,7 +562,10 @@ mod tests {
             faults: vec![fault],
             ..RunResults::default()
         };
-        let cause = describe(&results, &results.faults[0]).remove(0);
+        let [cause, loss] = &describe(&results, &results.faults[0])[..] else {
+            panic!("it has two lines")
+        };
+        assert_eq!(loss.time, 2 * SECOND_NS);
         assert!(
             cause.text.ends_with("in full effect from 2.000 s until the end"),
             "{cause:?}"
