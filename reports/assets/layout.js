@@ -6,23 +6,24 @@ const Layout = (() => {
   /** What the lanes of clients may take together before they become thinner. */
   const ROOM = 420;
 
-  /** Rows for bands such that none overlaps another. */
+    /** A row for each fault, and the type of each row. Faults share one if they have the same type and do not overlap. */
   function packed(faults, end) {
-    const free = [];
-    return faults.map((fault) => {
-      let row = free.findIndex((until) => until <= fault.start);
-      if (row < 0) row = free.push(0) - 1;
-      free[row] = fault.stop ?? end;
+    const rows = [];
+    const faultRows = faults.map(({ kind, start, stop }) => {
+      let row = rows.findIndex((each) => each.kind === kind && each.until <= start);
+      if (row < 0) row = rows.push({ kind }) - 1;
+      rows[row].until = stop ?? end;
       return row;
     });
+    return { faultRows, faultKinds: rows.map(({ kind }) => kind) };
   }
 
   function make(data, width, folded) {
     const narrow = width < 560;
     // A finger needs more room than a pointer.
     const node = narrow ? 27 : 21;
-    const faultRows = packed(data.faults, data.end_us);
-    const faultCount = Math.max(1, ...faultRows.map((row) => row + 1));
+    const { faultRows, faultKinds } = packed(data.faults, data.end_us);
+    const faultCount = Math.max(1, faultKinds.length);
     const faultsTop = AXIS + 2;
     const shown = data.groups.map(({ lanes }, at) => (folded.has(at) ? Math.min(1, lanes) : lanes));
     const lane = Math.min(20, Math.max(8, Math.floor(ROOM / Math.max(1, shown.reduce((sum, each) => sum + each, 0)))));
@@ -35,7 +36,7 @@ const Layout = (() => {
       return { first, lanes, isFolded, top, lanesTop, end: bottom };
     });
     return {
-      narrow, faultRows, faultsTop, nodes, lane,
+      narrow, faultRows, faultKinds, faultsTop, nodes, lane,
       axis: AXIS, heading: HEADING, fault: FAULT, node,
       left: narrow ? 60 : 104,
       height: bottom + GAP,

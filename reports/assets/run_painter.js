@@ -97,7 +97,7 @@ class RunPainter extends Painter {
       const injected = Math.min(view.x(fault.injected), to - 1);
       c.fillRect(from, layout.faultY(at) + layout.fault / 2, to - from, layout.fault / 2 - 1);
       c.fillRect(injected, layout.faultY(at) + 1, to - injected, layout.fault - 2);
-      this.label([`${fault.kind} ${fault.variant}`, fault.kind], injected, to, layout.faultY(at) + layout.fault / 2, 'on-fault');
+      this.label([`${fault.kind} ${fault.variant}`, fault.variant], injected, to, layout.faultY(at) + layout.fault / 2, 'on-fault');
     });
   }
 
@@ -161,7 +161,8 @@ class RunPainter extends Painter {
     c.fillStyle = this.colour('paper');
     c.fillRect(0, 0, layout.left - 2, Math.max(layout.height, this.height));
     c.textAlign = 'right';
-    right('faults', layout.faultsTop + layout.fault / 2, 'muted');
+    const kinds = layout.faultKinds.length > 0 ? layout.faultKinds : ['no faults'];
+    kinds.forEach((kind, row) => right(kind, layout.faultsTop + (row + 0.5) * layout.fault, 'muted'));
     // Where not all have room, that of the selected op has, and its neighbours give way.
     const every = Math.ceil(11 / layout.lane), chosen = selected === null ? -every : this.ops.lane[selected];
     for (const lane of lanes) {

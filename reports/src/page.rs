@@ -220,7 +220,7 @@ fn facts(results: &RunResults) -> Vec<Fact> {
     let fact = |name, value, more| Fact { name, value, more };
     let ops = &results.ops;
     let first_ok = match results.first_ok_ms {
-        Some(ms) => format!("first ok op after {}", duration_ms(ms)),
+        Some(ms) => format!("first ok op {} after start-up", duration_ms(ms)),
         None => "no op succeeded".into(),
     };
     let mut facts = vec![

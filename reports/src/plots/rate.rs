@@ -48,9 +48,15 @@ pub(super) fn plot(data: &PlotData<'_>) -> Plot {
         // The last window may be a sliver, in which a single op would look like a burst.
         f64::from(series[window]) / (end - start).max(windows.length_ms() / 2e3)
     };
+    // The final reads are a burst, which would dwarf the load.
+    let of_load = data
+        .report
+        .results
+        .load_end_ns
+        .map_or(windows.count, |end_ns| windows.of(end_ns).max(1));
     let highest = counts
         .iter()
-        .flat_map(|series| (0..windows.count).map(move |at| rate(series, at)))
+        .flat_map(|series| (0..of_load).map(move |at| rate(series, at)))
         .fold(1.0, f64::max);
     let axis = Axis::linear(highest, "/s");
     let (gaps, precision) = (outages(data, ops.iter()), data.report.precision());
@@ -80,7 +86,7 @@ pub(super) fn plot(data: &PlotData<'_>) -> Plot {
         draw_gaps(chart, &gaps, axis.high)
     });
     let caption = format!(
-        "Ops per second by completion time, in intervals of {}. The marks at the bottom show the {precision} \
+        "Ops per second by completion time, in intervals of {}. The final reads may exceed the scale. The marks at the bottom show the {precision} \
          intervals in which no client had an ok op: {}.",
         format::duration_ms(windows.length_ms()),
         summary(&gaps)
