@@ -1,6 +1,6 @@
 'use strict';
-/** Gives each command a button that copies it. If the clipboard is unavailable, the button selects the command. */
-for (const command of document.querySelectorAll('.rerun code')) {
+/** Gives a command a button that copies it. If the clipboard is unavailable, the button selects the command. */
+function addCopyButton(command) {
   const button = Object.assign(document.createElement('button'), { type: 'button', textContent: 'Copy' });
   command.after(button);
   button.addEventListener('click', async () => {
@@ -14,3 +14,5 @@ for (const command of document.querySelectorAll('.rerun code')) {
     setTimeout(() => { button.textContent = 'Copy'; }, 1500);
   });
 }
+
+document.querySelectorAll('.rerun code').forEach(addCopyButton);

@@ -138,6 +138,7 @@ class RunsTable {
     const command = document.createElement('code');
     command.textContent = this.text('command', row);
     cell.append(reason, command);
+    if (command.textContent !== '') addCopyButton(command);
     const failures = this.text('failures', row);
     if (failures !== '') {
       const signature = document.createElement('span');
