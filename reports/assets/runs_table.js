@@ -119,7 +119,8 @@ class RunsTable {
     const page = this.units.page[row];
     const made = document.createElement(page.startsWith('./') ? 'a' : 'span');
     if (page.startsWith('./')) {
-      made.href = page;
+      // Only the report of a violation has this anchor.
+      made.href = `${page}#counterexample`;
       made.textContent = 'report';
     } else {
       made.className = 'absent';

@@ -82,7 +82,7 @@ class Timeline extends Stage {
   /** Restores the state in the hash. A hash without `=` is an anchor, which may be that of a counterexample. */
   restore() {
     const hash = location.hash.slice(1), isState = hash.includes('=');
-    const state = new URLSearchParams(isState ? hash : document.getElementById(hash)?.dataset.selection ?? '');
+    const state = new URLSearchParams(isState ? hash : Timeline.selectionAt(document.getElementById(hash)));
     this.filters.restore(state);
     this.folds.restore(state.get('folded'));
     this.resize();
@@ -97,6 +97,11 @@ class Timeline extends Stage {
       if (isState) document.getElementById('timeline').scrollIntoView();
     }
     this.changed();
+  }
+
+  /** The selection of the counterexample that an element is, or of the first one in it. */
+  static selectionAt(element) {
+    return (element?.querySelector('[data-selection]') ?? element)?.dataset.selection ?? '';
   }
 
   commands() {

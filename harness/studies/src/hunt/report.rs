@@ -194,6 +194,13 @@ pub(super) fn page(
     effort: &Effort,
     (bugs, mut omissions, grid): (Vec<Bug>, Vec<String>, Grid),
 ) -> String {
+    // The page lists all limits anyway.
+    omissions.retain(|text| {
+        assessment
+            .limits
+            .iter()
+            .all(|limit| !text.contains(&limit.detail))
+    });
     if record.found.is_none() {
         omissions.extend(record.unreached());
     }

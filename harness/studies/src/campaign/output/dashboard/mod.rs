@@ -12,7 +12,6 @@ use splitbrain_reports::ReportLink;
 use splitbrain_reports::campaign::{self as shown, Dashboard};
 use splitbrain_reports::results::RunVerdict;
 
-use crate::bugs::{choose_bug, stored_results};
 use crate::campaign::output::report::{Report, Selection};
 use crate::campaign::output::summary::FailOn;
 use crate::campaign::planning::partition::Partition;
@@ -312,12 +311,6 @@ impl Contents<'_> {
                 .as_ref()
                 .map(|run| run.join("report.html"))
                 .filter(|it| directory.join(it).is_file());
-            // The page quotes the example that it links to, which may be a smaller run than the first.
-            let results = run.as_ref().and_then(|run| stored_results(&directory.join(run)));
-            let example = results
-                .as_ref()
-                .and_then(|it| choose_bug(it, Some(&entry.selector)).ok());
-            entry.summary = example.map_or(entry.summary, |it| it.summary);
             entry.set_run(run);
             let mut bug = shown::Bug::default();
             (bug.state, bug.headline, bug.details) =
@@ -326,7 +319,7 @@ impl Contents<'_> {
             bug.commands = entry.reproduce.iter().chain(&entry.bisect).cloned().collect();
             bug.report = report.map(|it| ReportLink {
                 path: it.display().to_string(),
-                anchor: results.and_then(|results| results.anchor_of(&entry.summary)),
+                anchor: entry.anchor.clone(),
             });
             match entry.is_open() || entry.is_newly_fixed {
                 true if entry.is_unseen() => dashboard.unseen.push(bug),

@@ -8,7 +8,7 @@ use splitbrain_reports::build::Build;
 use splitbrain_reports::results::{RunVerdict, SystemError};
 
 use super::Directories;
-use crate::bugs::{FailureRate, Faults, Replay};
+use crate::bugs::{FailureRate, Faults, Replay, choose_bug, stored_results};
 use crate::campaign::tracking::known_issues::KnownIssue;
 use crate::campaign::tracking::{Bug, Ledger, State, StoredRun};
 use crate::output::plural;
@@ -35,7 +35,7 @@ pub(crate) struct Entry {
     pub(crate) title: String,
     /// The other symptoms that count as the same bug.
     variants: Vec<String>,
-    /// The finding of its first run.
+    /// The finding of its example, or else of its first run.
     pub(crate) summary: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
@@ -61,7 +61,10 @@ pub(crate) struct Entry {
     pub(crate) run: Option<PathBuf>,
     /// The text that selects it among the bugs of that run.
     #[serde(skip)]
-    pub(crate) selector: String,
+    selector: String,
+    /// Its place in the report of that run.
+    #[serde(skip)]
+    pub(crate) anchor: Option<String>,
     /// Whether it is one of the rules of a workload, of which a run can violate several.
     #[serde(skip)]
     is_rule: bool,
@@ -105,6 +108,12 @@ impl Entry {
         directories: &Directories,
     ) -> Self {
         let run = bug.example.as_ref().and_then(|it| locate(it, directories));
+        // Reports quote the example that their commands and links name, which may be a smaller run than the first.
+        let results = run.as_deref().and_then(stored_results);
+        let example = results
+            .as_ref()
+            .and_then(|it| choose_bug(it, Some(&bug.selector)).ok());
+        let summary = example.map_or_else(|| bug.summary.clone(), |it| it.summary);
         let mut entry = Self {
             id: bug.id.clone(),
             other_ids: bug.other_ids.clone(),
@@ -118,7 +127,8 @@ impl Entry {
             variants: (bug.identity.variants.iter().map(ToString::to_string))
                 .chain(bug.identities().skip(1).map(|it| it.title()))
                 .collect(),
-            summary: bug.summary.clone(),
+            anchor: results.and_then(|results| results.anchor_of(&summary)),
+            summary,
             notes: bug.notes.clone(),
             faults: bug.faults.clone(),
             shrunk: bug.is_shrunk,
