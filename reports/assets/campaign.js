@@ -33,7 +33,9 @@ class CampaignView {
     addEventListener('hashchange', () => this.restore());
     CampaignView.prepareBugs();
     this.prepareFailures();
+    const isOfNight = location.hash.startsWith('#night=');
     this.restore();
+    if (isOfNight) document.getElementById('nights').scrollIntoView();
     // Where not all nights have room, the newest matter most.
     for (const table of document.querySelectorAll('.strip')) table.parentNode.scrollLeft = table.offsetWidth;
   }

@@ -124,8 +124,10 @@ pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
                 .night
                 .as_ref()
                 .filter(|_| entry.directory.parent() == Some(&directory));
-            let latest = |night: &String| (*night == summary.night).then_some(summary.verdict);
-            let verdict = night.and_then(|night| summary.verdicts.get(night).copied().or(latest(night)));
+            let latest =
+                |night: &String| (*night == summary.night).then(|| (summary.verdict, summary.reason.clone()));
+            let verdict =
+                night.and_then(|night| summary.verdicts.get(night).cloned().or_else(|| latest(night)));
             let is_own = entry.summary.as_ref() == Some(&summary);
             let shows = |bug: &&ListedBug| {
                 is_own
@@ -138,7 +140,11 @@ pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
             let bugs = Vec::from_iter(summary.bugs.iter().filter(shows).map(|bug| bug.id.clone()));
             if night.is_some_and(|night| *night <= summary.night) || !bugs.is_empty() {
                 entry.bugs.extend(bugs);
-                (entry.verdict, entry.dashboard) = (verdict.or(entry.verdict), Some(dashboard.clone()));
+                entry.dashboard = Some(dashboard.clone());
+                if let Some((verdict, reason)) = verdict {
+                    (entry.verdict, entry.reason, entry.about) =
+                        (Some(verdict), reason, summary.subjects.join(", "));
+                }
                 entry.words = words(entry);
             }
         }
@@ -291,6 +297,9 @@ fn campaign(name: &str, text: &ReadFile<'_>) -> Entry {
                 Kind::Campaign,
                 match &found.part {
                     Some(part) => format!("{}, nightly run {}, only {part}", found.campaign, found.night),
+                    None if found.file.is_some() => {
+                        format!("{}, dashboard of all nightly runs", found.campaign)
+                    }
                     None => format!("{}, nightly run {}", found.campaign, found.night),
                 },
             );
@@ -415,7 +424,7 @@ mod tests {
         let summary = serde_json::json!({
             "splitbrain": "", "campaign": "c", "night": "2026-01-02", "started": "", "verdict": "pass", "reason": "",
             "page": "campaign.html", "subjects": [], "read-modes": [], "signatures": [],
-            "verdicts": {"2026-01-01": "violation", "2026-01-02": "pass"},
+            "verdicts": {"2026-01-01": ["violation", "why"], "2026-01-02": ["pass", ""]},
             "bugs": [{"id": "0a1b2c3d", "nights": ["2026-01-01", "2026-01-01"], "run": "2026-01-01/bugs/run"}],
         });
         let at = |kind, path: &str| Entry {

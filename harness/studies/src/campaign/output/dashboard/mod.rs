@@ -55,9 +55,9 @@ pub struct Summary {
     pub read_modes: Vec<String>,
     /// The ids of the failures that were seen on the night.
     pub signatures: Vec<String>,
-    /// The verdict of each nightly run on the page.
+    /// The verdict of each nightly run on the page, and the reason of its worst unit unless it passed.
     #[serde(default)]
-    pub verdicts: BTreeMap<String, RunVerdict>,
+    pub verdicts: BTreeMap<String, (RunVerdict, String)>,
     /// The bugs on the page.
     #[serde(default)]
     pub bugs: Vec<ListedBug>,
@@ -436,6 +436,14 @@ impl Contents<'_> {
             .failures
             .iter()
             .filter(|sighting| !sighting.tonight.is_empty());
+        let verdict = |(shown, night): (&shown::Night, &Night)| {
+            let records = night.clean_records().map(|(_, record)| record);
+            let worst = records
+                .max_by_key(|it| it.verdict)
+                .filter(|it| it.verdict > RunVerdict::Pass);
+            let reason = worst.map(|it| crate::output::shortened(&it.reason));
+            (shown.name.clone(), (shown.verdict, reason.unwrap_or_default()))
+        };
         Summary {
             splitbrain: campaign.version.clone(),
             campaign: header.campaign.clone(),
