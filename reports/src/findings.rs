@@ -144,7 +144,9 @@ pub(crate) struct Block<'a> {
 
 impl<'a> Block<'a> {
     pub(crate) fn new(report: &RunData<'_>, (id, found): &'a (String, Counterexample)) -> Self {
-        let key = found.shown_key().map(|key| format!(", key {key}"));
+        let key = found
+            .shown_key()
+            .map(|key| format!(", {} {key}", if key.contains(' ') { "keys" } else { "key" }));
         Self {
             id,
             heading: format!(

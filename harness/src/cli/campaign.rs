@@ -263,7 +263,7 @@ pub(super) struct RunArgs {
 /// How the units of a plan are executed.
 #[derive(Args, Debug)]
 struct Execution {
-    /// Number of runs to execute in parallel. Overloading the machine distorts the results
+    /// Number of planned runs to execute in parallel. Hunts and replays use all idle CPUs regardless
     #[arg(long, value_name = "N", default_value_t = NonZeroUsize::MIN)]
     jobs: NonZeroUsize,
     /// Total time for all runs; overrides the plan's budget [default for a system: 30m]

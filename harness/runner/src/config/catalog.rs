@@ -288,7 +288,7 @@ impl Registry {
         let has = |system: &&TestedSystem| system.read_modes().iter().any(|mode| mode.name == name);
         match self.systems().iter().find(has) {
             Some(owner) => Failure::Usage(format!(
-                "{failure}\n  `{name}` is a read mode of {}",
+                "{failure}\n  `{name}` is a read mode of {}; a system file declares its own in [[read-mode]] tables",
                 owner.name()
             )),
             None => failure,

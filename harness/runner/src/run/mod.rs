@@ -448,8 +448,9 @@ fn warn_of_gaps(plan: &Plan) {
         return;
     }
     output::note(&format!(
-        "note: {} client threads leave {gaps} pairs of node and read mode without a client; {} would cover all",
+        "note: {} client threads leave {} of node and read mode without a client; {} would cover all",
         plan.load.concurrency,
+        crate::output::plural(gaps as u64, "pair"),
         layout.pairs()
     ));
 }
