@@ -67,7 +67,12 @@ fn renames(node: Node, inventory: &Inventory, remaining: &[(Ino, PathBuf)]) -> V
 fn sort(losses: &mut [(Option<usize>, &Before)]) {
     let size = |(bytes, before): &(Option<usize>, &Before)| Reverse(bytes.unwrap_or(before.unsynced));
     let is_emptied = |(bytes, before): &(Option<usize>, &Before)| {
-        before.unsynced > 0 && (bytes.is_none() || before.since_sync.is_none())
+        // LevelDB and RocksDB never sync their diagnostic `LOG` files.
+        let is_diagnostic = before
+            .path
+            .file_name()
+            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"LOG"));
+        before.unsynced > 0 && !is_diagnostic && (bytes.is_none() || before.since_sync.is_none())
     };
     losses.sort_by_key(|loss| (!is_emptied(loss), size(loss)));
     let first = losses
@@ -186,7 +191,7 @@ mod tests {
         let files = [
             ("old.log", 10, Some(900)),
             ("wal", 10, Some(5)),
-            ("pid", 4, None),
+            ("LOG", 9_000, None),
             ("snap", 3_000, None),
             ("tmp", 50, None),
         ];
@@ -200,7 +205,7 @@ mod tests {
         sort(&mut losses);
         assert_eq!(
             losses.map(|(_, it)| it.path.to_str().unwrap()),
-            ["snap", "tmp", "wal", "old.log", "pid"]
+            ["snap", "tmp", "wal", "old.log", "LOG"]
         );
     }
 }
