@@ -459,11 +459,7 @@ impl Contents<'_> {
             subjects: night.subjects().into_iter().map(|subject| subject.name).collect(),
             read_modes: modes.collect::<BTreeSet<_>>().into_iter().collect(),
             signatures: tonight.map(|sighting| sighting.signature.id.clone()).collect(),
-            verdicts: campaign
-                .nights
-                .iter()
-                .map(|it| (it.name.clone(), it.verdict))
-                .collect(),
+            verdicts: campaign.nights.iter().zip(self.nights).map(verdict).collect(),
             bugs: Vec::from_iter(self.report.bugs.iter().map(|bug| {
                 ListedBug {
                     id: bug.id.clone(),
