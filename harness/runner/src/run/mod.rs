@@ -450,7 +450,7 @@ fn warn_of_gaps(plan: &Plan) {
     output::note(&format!(
         "note: {} client threads leave {} of node and read mode without a client; {} would cover all",
         plan.load.concurrency,
-        crate::output::plural(gaps as u64, "pair"),
+        output::plural(gaps as u64, "pair"),
         layout.pairs()
     ));
 }
