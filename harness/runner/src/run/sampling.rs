@@ -169,7 +169,8 @@ impl Sampler {
             time_limit: Some(CHECK_TIME),
             ..Options::default()
         };
-        let result = match program.check(&self.calls, &limits) {
+        let has_run = program.is_lagging(&self.calls, &limits);
+        let result = match has_run.and_then(|_| program.check(&self.calls, &limits)) {
             Ok(Verdict::Valid) => Ok("they accept these operations".to_owned()),
             Ok(Verdict::Unknown(_)) => Ok("they ran, but only a run can decide them".to_owned()),
             Ok(Verdict::Invalid(found)) => Err(format!(

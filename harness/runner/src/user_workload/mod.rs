@@ -129,10 +129,15 @@ impl Program {
         Box::new(Generator::new(process, seed, Some(&self.finals)))
     }
 
-    /// Whether a rule that must eventually hold does not hold yet. If so, the generator begins the final operations again.
+    /// Whether a rule that must eventually hold does not hold yet.
+    pub(crate) fn is_lagging(&self, calls: &[Call], limits: &Options) -> std::result::Result<bool, BadCall> {
+        Ok(self.has_eventually
+            && self.with_session(|session| session.is_lagging(calls, limits))? == Some(true))
+    }
+
+    /// If it [is lagging](Self::is_lagging), the generator begins the final operations again. The final check reports an error.
     pub(crate) fn repeats_final(&self, calls: &[Call], limits: &Options) -> bool {
-        let is_lagging = self.with_session(|session| Ok(session.is_lagging(calls, limits)));
-        let repeats = is_lagging == Ok(Some(true));
+        let repeats = self.is_lagging(calls, limits) == Ok(true);
         let mut progress = self.finals.progress();
         progress.is_pending |= repeats;
         progress.repetitions += u32::from(repeats);

@@ -149,9 +149,9 @@ impl Session {
         ))
     }
 
-    /// Whether a rule that must eventually hold does not hold yet. An error is left to the final check.
-    pub(super) fn is_lagging(&mut self, calls: &[Call], limits: &Options) -> bool {
-        let Ok(process) = self.running() else { return false };
+    /// Whether a rule that must eventually hold does not hold yet.
+    pub(super) fn is_lagging(&mut self, calls: &[Call], limits: &Options) -> Result<bool, BadCall> {
+        let process = self.running()?;
         match rules::violations(
             process,
             rules::EVENTUALLY,
@@ -159,8 +159,8 @@ impl Session {
             &[],
             deadline(limits),
         ) {
-            Ok(violations) => !violations.is_empty(),
-            Err(stop) => self.undecided(stop).is_ok(),
+            Ok(violations) => Ok(!violations.is_empty()),
+            Err(stop) => self.undecided(stop).map(|_| true),
         }
     }
 
