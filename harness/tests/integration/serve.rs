@@ -397,7 +397,7 @@ fn the_index_and_a_report_work_in_a_browser() {
     assert_eq!(browser.eval("window.injected ?? null"), Value::Null);
     browser.eval("document.getElementById('q').value = 'real'");
     browser.eval("document.querySelector('form').requestSubmit()");
-    browser.wait("location.search === '?q=real' && document.readyState === 'complete'");
+    browser.wait("location.search.startsWith('?q=real&') && document.readyState === 'complete'");
     // Four copies of it have kept its name.
     assert_eq!(browser.eval("document.querySelectorAll('th.time').length"), 5);
     browser.open(

@@ -369,7 +369,10 @@ impl Record {
 
 /// The reason of a run, followed by the findings and warnings that it does not quote.
 fn reason(results: &RunResults) -> String {
-    let (mut reason, assessment) = (results.reason.clone(), &results.assessment);
+    let (mut reason, assessment) = (
+        results.reason.trim_end_matches('.').to_owned(),
+        &results.assessment,
+    );
     let others = assessment
         .findings
         .iter()
