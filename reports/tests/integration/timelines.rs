@@ -317,3 +317,29 @@ fn the_message_diagram_pages_filters_and_shows_bodies_as_text() {
     assert_eq!(browser.eval("window.injected ?? 0"), 0);
     assert_eq!(browser.complaints, [""; 0]);
 }
+
+#[test]
+#[ignore = "needs Chromium; run make test-systems"]
+fn a_link_selects_its_counterexample_in_a_narrow_window() {
+    let (mut browser, directory) = (browser::start(390, 800), tempfile::tempdir().unwrap());
+    let (run, page) = (sample_run::run(7, 3_000), directory.path().join("report.html"));
+    fs::write(&page, run_page(&run.report())).unwrap();
+    let culprit = run
+        .results
+        .counterexample
+        .iter()
+        .flat_map(|it| &it.ops)
+        .find(|op| op.culprit)
+        .unwrap();
+    for (fragment, op) in [("counterexample", culprit.index), ("op=5&ops=4,5", 5)] {
+        let is_selected = format!("window.timeline?.ops.index[timeline.selected] === {op}");
+        browser.open(&format!("file://{}#{fragment}", page.display()), &is_selected);
+    }
+    let widths = "[...document.querySelectorAll('#plot-rate svg')].map((svg) => svg.getBoundingClientRect().width > 340)";
+    assert_eq!(browser.eval(widths), json!([false, true]));
+    assert_eq!(
+        browser.eval("document.querySelector('.rerun button').textContent"),
+        "Copy"
+    );
+    assert!(browser.complaints.is_empty(), "{:?}", browser.complaints);
+}
