@@ -96,8 +96,12 @@ pub fn breaks(read_mode: &str, claim: &str) -> String {
 /// The same with the name of the anomaly, unless that says no more.
 #[must_use]
 pub fn headline(read_mode: &str, claim: &str, anomaly: Option<&str>) -> String {
-    match anomaly.filter(|name| !name.starts_with("violation") && !name.starts_with("wrong-")) {
-        Some(name) => format!("{} ({name})", breaks(read_mode, claim)),
+    match anomaly.filter(|name| !name.starts_with("violation")) {
+        Some(name) => format!(
+            "{} ({})",
+            breaks(read_mode, claim),
+            name.replace("wrong-", "wrong result: ")
+        ),
         None => breaks(read_mode, claim),
     }
 }

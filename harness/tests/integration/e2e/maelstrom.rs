@@ -28,7 +28,7 @@ fn the_register_example_passes_until_it_reads_locally() {
     let program = workspace.read("lin_kv.py");
     let local = "elif me == \"n1\" or body[\"type\"] == \"read\":";
     workspace.write("lin_kv.py", &program.replace("elif me == \"n1\":", local));
-    run("--keys 5 --time-limit 2s", 1, "read is not linearizable");
+    run("--keys 5 --time-limit 2s", 1, "the history is not linearizable");
     // The program's last output is reported, not that of the process which hosts it.
     workspace.write("lin_kv.py", "raise SystemExit('no configuration')");
     let (results, output) = workspace.run("system.toml", 4);
@@ -74,7 +74,7 @@ fn only_lin_kv_is_linearizable() {
         (
             "--option service=seq-kv --keys 5 --time-limit 3s",
             1,
-            "read is not linearizable",
+            "the history is not linearizable",
         ),
     ] {
         assert_contains(&workspace.run(&format!("proxy.toml {options}"), code).1, &[text]);
