@@ -332,7 +332,7 @@ fn a_link_selects_its_counterexample_in_a_narrow_window() {
         .find(|op| op.culprit)
         .unwrap();
     for (fragment, op) in [("counterexample", culprit.index), ("op=5&ops=4,5", 5)] {
-        let is_selected = format!("window.timeline?.ops.index[timeline.selected] === {op}");
+        let is_selected = format!("window.timeline?.ops?.index[timeline.selected] === {op}");
         browser.open(&format!("file://{}#{fragment}", page.display()), &is_selected);
     }
     let widths = "[...document.querySelectorAll('#plot-rate svg')].map((svg) => svg.getBoundingClientRect().width > 340)";
