@@ -3,7 +3,7 @@
 //! An insert or an update is a write. A predicate read is a read of each row that it returned, and a [`Selection`], from which
 //! [`crate::absent`] derives what it shows about the other rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
@@ -38,12 +38,13 @@ pub(crate) struct Rows {
     pub(crate) initial: BTreeMap<Datum, Datum>,
 }
 
+fn has_result(call: &Call) -> bool {
+    call.outcome == Outcome::Ok && call.answer.as_ref().is_some_and(|it| *it != Datum::Nil)
+}
+
 /// The recorded steps of a transaction: those of its result if it has one.
 fn steps(call: &Call) -> Option<&[Datum]> {
-    let result = call
-        .answer
-        .as_ref()
-        .filter(|it| call.outcome == Outcome::Ok && **it != Datum::Nil);
+    let result = call.answer.as_ref().filter(|_| has_result(call));
     sequence(result.unwrap_or(&call.argument)).filter(|_| call.key.is_none())
 }
 
@@ -83,6 +84,8 @@ struct Translator {
     has_quoted_keys: bool,
     /// Whether a write can match no row, and is then omitted from the result, as in Jepsen's SQL library.
     has_updates: bool,
+    /// The keys and values whose only write must have had an effect, because a read returned them.
+    effective: BTreeSet<(Datum, Datum)>,
 }
 
 impl Rows {
@@ -97,7 +100,11 @@ impl Rows {
                 .any(|(_, rest)| rest.first().and_then(spelled_integer).is_some()),
             has_updates: all_steps(calls).any(|(name, _)| name == "update")
                 || calls.calls.iter().any(omits_steps),
+            effective: BTreeSet::new(),
         };
+        if translator.has_updates {
+            translator.effective = translator.effective_writes(calls);
+        }
         translator.rows.calls.initial.clone_from(&calls.initial);
         for (at, call) in (0..).zip(&calls.calls) {
             translator
@@ -124,6 +131,39 @@ impl Rows {
 }
 
 impl Translator {
+    /// Computes [`Self::effective`]. Malformed rows are reported when their call is translated.
+    fn effective_writes(&self, calls: &Calls) -> BTreeSet<(Datum, Datum)> {
+        let (mut read, mut writes) = (BTreeSet::new(), BTreeMap::<_, u32>::new());
+        for call in calls.calls.iter().filter(|call| call.outcome != Outcome::Fail) {
+            let initial = is_init(call).then(|| self.table(&call.argument).unwrap_or_default());
+            let mut written = initial.unwrap_or_default();
+            for (name, rest) in steps(call).into_iter().flatten().filter_map(named) {
+                match (name, rest, has_result(call)) {
+                    ("insert" | "update" | "w" | "write", [key, value, ..], _) => {
+                        written.push((key.clone(), value.clone()))
+                    }
+                    ("r" | "read", [key, value, ..], true) => _ = read.insert((key.clone(), value.clone())),
+                    ("rp", [_, rows, ..], true) => read.extend(self.table(rows).unwrap_or_default()),
+                    _ => {}
+                }
+            }
+            written
+                .into_iter()
+                .for_each(|row| *writes.entry(row).or_default() += 1);
+        }
+        let initial = calls.initial.as_ref().unwrap_or(&Datum::Nil);
+        read.retain(|row| writes.get(row) == Some(&1) && row.1 != *initial && row.1 != Datum::Nil);
+        read
+    }
+
+    /// Whether it is unknown if a write of an indeterminate transaction had an effect, even if its other steps did.
+    fn may_be_omitted(&self, name: &str, rest: &[Datum]) -> bool {
+        let is_conditional = matches!(name, "insert" | "update") || rest.get(1) == Some(&Datum::Nil);
+        let was_read =
+            || matches!(rest, [key, value, ..] if self.effective.contains(&(key.clone(), value.clone())));
+        self.has_updates && is_conditional && !was_read()
+    }
+
     fn take(&mut self, at: u32, call: &Call) -> Result<(), String> {
         let write = |(key, value): (&Datum, &Datum)| MicroOp::new(MicroOpKind::Write, key, value).datum();
         if is_init(call) {
@@ -141,14 +181,12 @@ impl Translator {
             self.push(at, call, None);
             return Ok(());
         };
-        let has_result =
-            call.outcome == Outcome::Ok && call.answer.as_ref().is_some_and(|it| *it != Datum::Nil);
         let (mut translated, mut writes_before) = (Vec::new(), 0);
         for step in steps {
             match named(step) {
                 Some(("rp", [text, result @ ..])) => {
                     let predicate = Predicate::parse(text)?;
-                    if !has_result {
+                    if !has_result(call) {
                         continue;
                     }
                     let mut rows = self.table(result.first().unwrap_or(&Datum::Nil))?;
@@ -172,11 +210,8 @@ impl Translator {
                     });
                 }
                 Some((name @ ("insert" | "update" | "w" | "write"), rest)) => {
-                    let is_conditional =
-                        matches!(name, "insert" | "update") || rest.get(1) == Some(&Datum::Nil);
                     let step = Datum::Vector([&[Datum::Keyword("w".into())], rest].concat());
-                    if call.outcome == Outcome::Info && self.has_updates && is_conditional {
-                        // It is unknown whether this step had an effect, even if the others did.
+                    if call.outcome == Outcome::Info && self.may_be_omitted(name, rest) {
                         self.push(at, call, Some(vec![step]));
                     } else {
                         translated.push(step);

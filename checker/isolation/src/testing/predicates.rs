@@ -337,6 +337,17 @@ fn an_update_of_an_indeterminate_transaction_may_have_matched_no_row() {
 }
 
 #[test]
+fn the_writes_of_an_indeterminate_transaction_that_were_read_are_atomic() {
+    let report = |last| {
+        let (write, first) = ("[[:insert :x 1] [:update :y 2]]", "[[:rp :true {:x 1}]]");
+        concurrent("", &[("info", write), ("ok", first), ("ok", last)])
+    };
+    assert_eq!(report("[[:r :x 1]]").strongest_held(), [Level::STRICT]);
+    let strict = report("[[:rp :true {:x 1, :y 2}]]").verdict(Level::STRICT);
+    assert_eq!(strict, Some(ClaimVerdict::Invalid));
+}
+
+#[test]
 fn a_returned_row_must_match() {
     let report = concurrent("{:x 1}", &[("ok", "[[:rp [:> 1] {:x 1}]]")]);
     assert_eq!(
