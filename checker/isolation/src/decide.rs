@@ -320,10 +320,15 @@ impl<'f> LevelChecker<'f> {
             }
             merge(&mut pairs, vec![guess]);
         }
-        match is_open {
-            true => Err(self.limits.reached().unwrap_or(LimitExceeded::Work)),
-            false => Ok(Found::Violated(violated.unwrap_or(against))),
+        if is_open {
+            return Err(self.limits.reached().unwrap_or(LimitExceeded::Work));
         }
+        // The guesses follow the history, so their cycle is the one that probably happened.
+        let likeliest = self
+            .settle(facts, &mut pairs, level)
+            .ok()
+            .filter(|it| !it.is_empty());
+        Ok(Found::Violated(likeliest.or(violated).unwrap_or(against)))
     }
 
     /// Records the commit order, if requested, for a level that holds with these pairs.

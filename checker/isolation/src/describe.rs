@@ -21,10 +21,11 @@ impl Phrases<'_> {
     /// A phrase such as `appended 1 to x`, for the first or the last write of a key.
     pub(crate) fn wrote(self, txn: u32, key: u32, is_first: bool) -> String {
         let written = self.txns.written(self.call(txn), key, is_first);
-        let value = written.map_or_else(String::new, |value| shown(&*value));
+        let value = written.as_deref().map_or_else(String::new, shown);
         let verb = match (self.txns.is_list(key), self.txns.member(key)) {
             (true, _) => "appended",
             (_, Some(_)) => "added",
+            _ if written.as_deref() == Some(&Datum::Nil) => return format!("deleted {}", self.txns.key(key)),
             _ => "wrote",
         };
         format!("{verb} {value} to {}", self.txns.key(key))
