@@ -245,7 +245,10 @@ impl<'t> Levels<'t> {
         if self.unclear.is_none() {
             return self.mark(level, ClaimVerdict::Valid);
         }
-        self.mark(level, ClaimVerdict::Unknown);
+        // The other reads cannot violate a weaker level either, so those need no check.
+        for (_, verdict) in self.of.iter_mut().filter(|(other, _)| level.implies(*other)) {
+            verdict.get_or_insert(ClaimVerdict::Unknown);
+        }
         if !self.reads_determine_order {
             let isolation = Isolation::ReadUncommitted;
             self.mark(Level { isolation, ..level }, ClaimVerdict::Valid);
