@@ -4,6 +4,7 @@
 //! additions that make up the difference. It keeps only the most promising configurations, so it proves nothing if it fails.
 //! When none is left, it repeats the last events with a wider beam.
 
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -29,8 +30,8 @@ const ATTEMPTS: [(usize, usize, usize); 9] = [
 ];
 /// The number of events in a segment. A failed attempt is repeated from an earlier segment.
 const SEGMENT: usize = 64;
-/// The typical size of a [`Checkpoint`].
-const CHECKPOINT_BYTES: usize = 2048;
+/// The number of latest segments from which that is possible.
+const CHECKPOINTS_MAX: usize = 256;
 /// More indeterminate additions are tried only if no configuration would be left, up to this many.
 const DEPTH_MAX: usize = 5;
 /// The additions of an outage can take effect together. They are looked up among the commonest amount and this many latest ones.
@@ -77,6 +78,14 @@ struct Checkpoint {
     reads: Slots,
 }
 
+impl Checkpoint {
+    /// Its size, with its share of the counts that other checkpoints have too.
+    fn bytes(&self) -> usize {
+        let share = |it: &Configuration| size_of_val(&it.used[..]) / Rc::strong_count(&it.used);
+        size_of_val(&self.all[..]) + size_of_val(&self.slots[..]) + self.all.iter().map(share).sum::<usize>()
+    }
+}
+
 struct Beam<'a> {
     ops: &'a [TimedOp<Op>],
     width: usize,
@@ -106,24 +115,29 @@ pub(super) fn find(initial: i64, ops: &[TimedOp<Op>], budget: &Budget) -> Option
     events.sort_by_ints(|event| *event);
     let segments = Vec::from_iter(events.chunks(SEGMENT));
     let mut beam = Beam::new(initial, ops);
-    let (mut checkpoints, mut attempt, mut failed_at) = (Vec::new(), 0, 0);
-    while let Some(segment) = segments.get(checkpoints.len()) {
-        if checkpoints.len() > failed_at {
+    let (mut checkpoints, mut next, mut attempt, mut failed_at) = (VecDeque::new(), 0, 0, 0);
+    while let Some(segment) = segments.get(next) {
+        if next > failed_at {
             attempt = 0;
         }
-        checkpoints.push(beam.now.clone());
+        if checkpoints.len() == CHECKPOINTS_MAX {
+            checkpoints.pop_front();
+        }
+        checkpoints.push_back(beam.now.clone());
+        next += 1;
         (beam.width, beam.depth, beam.subsets_per_sum) = ATTEMPTS[attempt];
         beam.steps_left = STEPS_PER_EVENT * SEGMENT * beam.width;
-        let bytes = size_of_val(&beam.paths[..]) + checkpoints.len() * CHECKPOINT_BYTES;
+        let bytes = size_of_val(&beam.paths[..]) + checkpoints.iter().map(Checkpoint::bytes).sum::<usize>();
         budget.check_deadline().and_then(|()| budget.spend(bytes)).ok()?;
         if let Some((.., at)) = segment.iter().find(|event| beam.handle(**event).is_none()) {
             beam.outlook.prefer(*at);
-            failed_at = failed_at.max(checkpoints.len());
+            failed_at = failed_at.max(next);
             attempt += 1;
             ATTEMPTS.get(attempt)?;
             let began = segments.partition_point(|it| it[0].0 <= ops[*at as usize].start_ns);
-            let from = began.min(checkpoints.len()).saturating_sub(attempt * attempt);
-            beam.now = checkpoints.drain(from..).next()?;
+            let oldest = next - checkpoints.len();
+            next = began.min(next).saturating_sub(attempt * attempt).max(oldest);
+            beam.now = checkpoints.drain(next - oldest..).next()?;
         }
     }
     let path = std::iter::successors(Some(beam.now.all[0].path), |at| Some(beam.paths[*at].1));
