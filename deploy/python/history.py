@@ -10,7 +10,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from splitbrain import Rejected
@@ -18,6 +18,9 @@ from splitbrain._host import check_integers, to_json
 from splitbrain.checking import Report, check_events
 
 Result = TypeVar("Result")
+
+# These usually mean a wrong result or a mistake in the test, and not a lost response.
+_BUGS = (AssertionError, AttributeError, LookupError, NameError, TypeError)
 
 
 @dataclass
@@ -39,6 +42,8 @@ class Recorder:
         self._idle: weakref.WeakKeyDictionary[object, int] = weakref.WeakKeyDictionary()
         # A thread pool hides exceptions, so `check` raises this one again.
         self._error: Exception | None = None
+        # Why the history cannot pass, for the same reason.
+        self._gap: str | None = None
 
     def record(self, f: str, value: Any, perform: Callable[[], Result]) -> Result:
         """Records the operation `f` with its argument, calls `perform`, and records and returns its result."""
@@ -61,8 +66,10 @@ class Recorder:
         except Rejected:
             self._append(process, "fail", f, argument, caller)
             raise
-        except BaseException:
+        except BaseException as error:
             self._append(process, "info", f, argument)
+            if isinstance(error, _BUGS) and self._gap is None:
+                self._gap = f"`{f}` raised {error!r}, which may hide a wrong result; fix that, or return it as a result"
             raise
         self._append(process, "ok", f, self._encode(pending.result), caller)
 
@@ -77,7 +84,10 @@ class Recorder:
             raise ValueError(f"an operation could not be recorded: {self._error}") from self._error
         with self._lock:
             events = "".join(self._events)
-        return check_events(events, model, options)
+        report = check_events(events, model, options)
+        if report.verdict == "valid" and self._gap is not None:
+            return replace(report, verdict="unknown", text=f"unknown: {self._gap}")
+        return report
 
     def _append(self, process: int, kind: str, f: str, value: str, idle: object = None) -> None:
         with self._lock:

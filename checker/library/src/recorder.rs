@@ -1,9 +1,11 @@
 //! Collects the history of a test.
 
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::Instant;
 
-use crate::{Limits, Model, Report};
+use crate::{Limits, Model, Report, Verdict};
 
 /// A request, with the interval in which it took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +26,8 @@ pub struct Recorder<Op, Output>(Arc<Mutex<Log<Op, Output>>>);
 struct Log<Op, Output> {
     /// An operation that had no effect is removed.
     operations: Vec<Option<Operation<Op, Output>>>,
+    /// The first operation that a panic interrupted.
+    panicked: Option<usize>,
     origin: Instant,
     last_ns: u64,
 }
@@ -43,6 +47,7 @@ impl<Op, Output> Recorder<Op, Output> {
     pub fn new() -> Self {
         Self(Arc::new(Mutex::new(Log {
             operations: Vec::new(),
+            panicked: None,
             origin: Instant::now(),
             last_ns: 0,
         })))
@@ -52,7 +57,7 @@ impl<Op, Output> Recorder<Op, Output> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records `op`, calls `perform`, and records and returns its result. If that panics, the outcome is unknown.
+    /// Records `op`, calls `perform`, and records and returns its result.
     pub fn record(&self, op: Op, perform: impl FnOnce() -> Output) -> Output
     where
         Output: Clone,
@@ -85,16 +90,24 @@ impl<Op, Output> Recorder<Op, Output> {
         self.log().operations.iter().flatten().cloned().collect()
     }
 
-    /// Checks the [`history`](Self::history) against a model in its initial state, within the default [`Limits`].
+    /// Checks the [`history`](Self::history) against a model in its initial state, within the default [`Limits`]. It does
+    /// not pass if an operation panicked, which a task that is never joined would hide.
     ///
     /// # Panics
     /// If the model does.
     pub fn check<M: Model<Op = Op, Output = Output>>(&self, initial: M) -> Report
     where
-        Op: Clone,
+        Op: Clone + Debug,
         Output: Clone,
     {
-        crate::check(initial, &self.history(), Limits::default())
+        let report = crate::check(initial, &self.history(), Limits::default());
+        let log = self.log();
+        match log.panicked.and_then(|index| log.operations[index].as_ref()) {
+            Some(Operation { op, .. }) if report.verdict() == Verdict::Valid => Report::unknown(format!(
+                "{op:?} panicked; fix that, or catch the panic inside the operation and return it as a result"
+            )),
+            _ => report,
+        }
     }
 }
 
@@ -132,5 +145,16 @@ impl<Op, Output> Pending<Op, Output> {
     /// Records that it certainly had no effect, and never will.
     pub fn fail(self) {
         self.recorder.log().operations[self.index] = None;
+    }
+}
+
+impl<Op, Output> Drop for Pending<Op, Output> {
+    fn drop(&mut self) {
+        if thread::panicking() {
+            let mut log = self.recorder.log();
+            if matches!(log.operations[self.index], Some(Operation { end: None, .. })) {
+                log.panicked.get_or_insert(self.index);
+            }
+        }
     }
 }

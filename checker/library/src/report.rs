@@ -13,7 +13,7 @@ pub enum Verdict {
     Valid,
     /// No such order exists.
     Invalid,
-    /// A limit was reached, or no operation completed.
+    /// A limit was reached, no operation completed, or one panicked.
     Unknown,
 }
 

@@ -50,8 +50,10 @@ def test_tasks_share_a_recorder():
     recorder.check(Counter()).assert_valid()
 
 
-@pytest.mark.parametrize(("error", "verdict"), [(TimeoutError, "valid"), (splitbrain.Rejected, "invalid")])
-def test_only_a_rejected_operation_had_no_effect(error, verdict):
+@pytest.mark.parametrize(
+    ("error", "verdict"), [(TimeoutError, "valid"), (splitbrain.Rejected, "invalid"), (KeyError, "unknown")]
+)
+def test_the_type_of_an_exception_decides_its_outcome(error, verdict):
     recorder = splitbrain.Recorder()
     with pytest.raises(error), recorder.begin("add", 3):
         raise error
