@@ -67,12 +67,16 @@ impl Counterexample {
         };
         let (wrong, call) = (row(Role::Culprit, culprit), &part[culprit as usize].op);
         let mut reason = format!("no linearization explains {}", wrong.text);
-        let mut rows = Vec::new();
+        let (mut rows, mut unordered_max) = (Vec::new(), UNORDERED_MAX);
         if let Some(window) = dead.and_then(|dead| window::find(model, part, dead, culprit)) {
             let results = String::from_iter(model.expected(&window.last, call).iter().map(shown));
             reason += ". ";
             reason += &window.describe([&shown(&window.first), &shown(&window.last)], Some(&results), "");
             rows.extend(window.ops.iter().map(|at| row(Role::Ordered, *at)));
+            if window.later > 0 {
+                // They are at the end of the order, far from the window.
+                unordered_max = 0;
+            }
         }
         let mut is_ordered = vec![false; part.len()];
         dead.iter()
@@ -84,7 +88,7 @@ impl Counterexample {
         unordered.sort_by_key(|at| part[*at as usize].start_ns);
         rows.push(wrong);
         rows.extend(
-            unordered[unordered.len().saturating_sub(UNORDERED_MAX)..]
+            unordered[unordered.len().saturating_sub(unordered_max)..]
                 .iter()
                 .map(|at| row(Role::Unordered, *at)),
         );

@@ -232,25 +232,62 @@ fn a_read_guides_the_search_through_many_concurrent_appends() {
     check(Log::default(), &history, limits).assert_valid();
 }
 
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Queue(Vec<u8>);
+impl Model for Queue {
+    type Op = Option<u8>;
+    type Output = Option<u8>;
+    fn apply(&mut self, pushed: &Option<u8>) -> Option<u8> {
+        self.0.extend(pushed);
+        (pushed.is_none() && !self.0.is_empty()).then(|| self.0.remove(0))
+    }
+}
+
 #[test]
 fn a_counterexample_has_the_update_whose_value_was_returned() {
-    #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-    struct Queue(Vec<u8>);
-    impl Model for Queue {
-        type Op = Option<u8>;
-        type Output = Option<u8>;
-        fn apply(&mut self, pushed: &Option<u8>) -> Option<u8> {
-            self.0.extend(pushed);
-            (pushed.is_none() && !self.0.is_empty()).then(|| self.0.remove(0))
-        }
-    }
     let recorder = Recorder::new();
     for (op, result) in [(Some(0), None), (Some(1), None), (Some(2), None), (None, Some(1))] {
         recorder.record(op, || result);
     }
     let text = recorder.check(Queue::default()).to_string();
     assert!(
-        text.contains("without 1 more that leave the result unchanged, lead to Queue([0, 1])"),
+        text.contains("lead to Queue([0, 1]), in which the result is Some(0). One operation among them"),
         "{text}"
     );
+}
+
+#[test]
+fn the_counterexample_of_a_long_operation_is_where_it_was_last_possible() {
+    let recorder = Recorder::new();
+    recorder.record(Some(255), || None);
+    recorder.record(None, || {
+        recorder.record(None, || Some(255));
+        for element in 0..200 {
+            recorder.record(Some(element), || None);
+            recorder.record(None, || Some(element));
+        }
+        Some(255)
+    });
+    let text = recorder.check(Queue::default()).to_string();
+    assert!(
+        text.contains("state can be Queue([255]). The operations shown lead to Queue([])"),
+        "{text}"
+    );
+    assert_eq!(text.matches("  None -> Some(255)").count(), 2, "{text}");
+}
+
+#[test]
+fn a_history_with_an_operation_that_panicked_does_not_pass() {
+    let recorder = Recorder::new();
+    recorder.record(None, || None);
+    drop(recorder.begin(Some(1)));
+    recorder.check(Queue::default()).assert_valid();
+    catch_unwind(|| recorder.record(Some(2), || panic!("a bug in the queue"))).unwrap_err();
+    let report = recorder.check(Queue::default());
+    assert!(
+        report.to_string().starts_with("unknown: Some(2) panicked"),
+        "{report}"
+    );
+    recorder.record(None, || Some(3));
+    assert_eq!(recorder.check(Queue::default()).verdict(), Verdict::Invalid);
 }

@@ -3,6 +3,7 @@
 //! Removing an update from a history can create a violation, so no small part of it need prove the verdict. The
 //! counterexample therefore begins in a state of the longest order that the search found, shortly before the operation that
 //! cannot be explained. Of the operations in between, it keeps those without which that one would have another result.
+//! If that operation is so long that it was last possible much earlier, the counterexample shows that place instead.
 
 use rustc_hash::FxHashSet;
 
@@ -11,6 +12,8 @@ use super::{Model, TimedOp};
 /// How far back a counterexample may begin: in operations, and in changes of the expected result.
 const WINDOW_MAX: usize = 200;
 const CHANGES_MAX: usize = 6;
+/// How far back it looks for a state that explains a long operation.
+const OVERLAPPING_MAX: usize = 10_000;
 /// How many more operations it shows because they overlap its first.
 const CONCURRENT_MAX: usize = 3;
 /// The limit on the states that a nondeterministic model may be in after one order.
@@ -41,6 +44,8 @@ pub struct Window<S> {
     pub last: S,
     /// The number of operations among them that were omitted, because the culprit's result does not depend on them.
     pub omitted: usize,
+    /// The number of operations that follow it in the order. The culprit is impossible after each of them too.
+    pub later: usize,
 }
 
 impl<S: PartialEq> Window<S> {
@@ -53,16 +58,20 @@ impl<S: PartialEq> Window<S> {
             count => format!("After {count} earlier operations, the model's state can be {first}"),
         };
         if self.first != self.last {
-            text += &match self.omitted {
-                0 => format!(". The operations shown lead to {last}"),
-                count => format!(
-                    ". The operations shown, without {count} more that leave the result unchanged, lead to {last}"
-                ),
-            };
+            text += &format!(". The operations shown lead to {last}");
         }
-        match results {
-            Some(results) => format!("{text}, in which the result is {results}"),
-            None => format!("{text}, in which `{request}` is impossible"),
+        text += &match results {
+            Some(results) => format!(", in which the result is {results}"),
+            None => format!(", in which `{request}` is impossible"),
+        };
+        text += &match self.omitted {
+            0 => String::new(),
+            1 => ". One operation among them does not affect that, and is omitted".to_owned(),
+            count => format!(". {count} operations among them do not affect that, and are omitted"),
+        };
+        text + match self.later {
+            0 => "",
+            _ => ". No later state of this order explains it either",
         }
     }
 }
@@ -80,9 +89,17 @@ pub fn find<M: Requests>(
         ops,
         culprit: &ops[culprit as usize],
     };
-    let offset = order.len().saturating_sub(WINDOW_MAX + CONCURRENT_MAX);
+    let overlaps = |at: &u32| ops[*at as usize].end_ns >= Some(finder.culprit.start_ns);
+    let began = order.iter().position(overlaps).unwrap_or(order.len());
+    let length = (order.len() - began).clamp(WINDOW_MAX, OVERLAPPING_MAX);
+    let offset = order.len().saturating_sub(length + CONCURRENT_MAX);
     let (path, order) = (finder.path(order, offset, last)?, &order[offset..]);
     let needed = finder.start(order, &path);
+    let possible = (began.saturating_sub(offset)..=needed).rfind(|at| finder.explains(&path[*at]));
+    let (needed, end) = match possible {
+        Some(at) if at < needed => (at, at + 1),
+        _ => (needed, order.len()),
+    };
     let start = needed - finder.concurrent_before(order, needed);
     // These are kept, so that a race between clients does not look like a sequence of one.
     let fixed = match order.get(needed) {
@@ -92,9 +109,10 @@ pub fn find<M: Requests>(
     let mut window = Window {
         skipped: offset + start,
         first: path[start].clone(),
-        ops: order[start..].to_vec(),
-        last: last.clone(),
+        ops: order[start..end].to_vec(),
+        last: path[end].clone(),
         omitted: 0,
+        later: order.len() - end,
     };
     finder.minimize(&mut window, fixed);
     Some(window)
@@ -113,6 +131,10 @@ impl<M: Requests> Finder<'_, M> {
 
     fn expected(&self, state: &M::State) -> Vec<M::Output> {
         self.model.expected(state, &self.culprit.op)
+    }
+
+    fn explains(&self, state: &M::State) -> bool {
+        !self.model.step(state, &self.culprit.op).is_empty()
     }
 
     /// The state before each operation of an order that ends in `last`, from `offset` on, and then `last`.
@@ -154,7 +176,7 @@ impl<M: Requests> Finder<'_, M> {
             let expected = self.expected(&path[start]);
             changes += usize::from(expected != later);
             later = expected;
-            let is_explained = !self.model.step(&path[start], &self.culprit.op).is_empty();
+            let is_explained = self.explains(&path[start]);
             if is_explained || changes == CHANGES_MAX || changes > 0 && self.is_repeated(order[start]) {
                 return start;
             }
@@ -198,7 +220,7 @@ impl<M: Requests> Finder<'_, M> {
             let mut alone = [self.model.initial(), window.first.clone()]
                 .into_iter()
                 .filter_map(|state| step(&state, position).filter(|after| *after != state));
-            alone.any(|state| !self.model.step(&state, &self.culprit.op).is_empty())
+            alone.any(|state| self.explains(&state))
         };
         let source = window.ops.iter().rposition(is_source);
         let mut ops = window.ops.iter();
@@ -215,9 +237,7 @@ impl<M: Requests> Finder<'_, M> {
             let end = window.ops[index + 1..]
                 .iter()
                 .try_fold(before, |state, position| step(&state, position));
-            let is_stuck = |end: &M::State| {
-                self.expected(end) == expected && self.model.step(end, &self.culprit.op).is_empty()
-            };
+            let is_stuck = |end: &M::State| self.expected(end) == expected && !self.explains(end);
             if let Some(end) = end.filter(|end| source != Some(index) && is_stuck(end)) {
                 window.ops.remove(index);
                 window.omitted += 1;
