@@ -105,6 +105,7 @@ fn inside(scenario: &[&str]) -> Outcome {
         ["interrupt"] => schedules::interrupt(),
         ["alone"] => schedules::alone(),
         ["in-order"] => schedules::in_order(),
+        ["postponed"] => schedules::postponed(),
         ["death"] => schedules::unexpected_exit(),
         ["broken"] => schedules::broken(),
         other => Err(format!("unknown scenario {other:?}").into()),

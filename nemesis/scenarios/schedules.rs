@@ -5,12 +5,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use splitbrain_nemesis::conductor::{
-    ConductError, Conducted, Event, Hold, StopRequest, conduct as carry_out,
+    ConductError, Conducted, Event, Hold, Step, StopRequest, conduct as carry_out,
 };
 use splitbrain_nemesis::grudge::PartitionShape;
 use splitbrain_nemesis::node::{Node, NodeSet};
 use splitbrain_nemesis::process::{NodeState, Nodes};
-use splitbrain_nemesis::schedule::{FaultKind, FaultSpec, Intervals, Schedule, ScheduledFault};
+use splitbrain_nemesis::schedule::{
+    FaultKind, FaultSpec, Intervals, LossVariant, Schedule, ScheduledFault, Target, Wait,
+};
 
 use crate::cluster::Cluster;
 use crate::node::send_request;
@@ -54,6 +56,17 @@ pub(crate) fn run(
     stop: &StopRequest,
     sink: &mut dyn FnMut(&Event),
 ) -> (Result<Conducted, ConductError>, Vec<Event>) {
+    run_held(cluster, schedule, stop, sink, &mut |_| Hold::Release)
+}
+
+/// The same with steps that `hold` may postpone.
+fn run_held(
+    cluster: &Cluster,
+    schedule: &Schedule,
+    stop: &StopRequest,
+    sink: &mut dyn FnMut(&Event),
+    hold: &mut dyn FnMut(Step<'_>) -> Hold,
+) -> (Result<Conducted, ConductError>, Vec<Event>) {
     let origin = Instant::now();
     let clock = || u64::try_from(origin.elapsed().as_nanos()).unwrap_or(u64::MAX);
     let mut events = Vec::new();
@@ -68,7 +81,7 @@ pub(crate) fn run(
         0,
         stop,
         &mut record,
-        &mut |_| Hold::Release,
+        hold,
     );
     (result, events)
 }
@@ -244,6 +257,40 @@ pub(crate) fn in_order() -> Outcome {
     });
     conducted?;
     ensure!(proven(&events) == [0, 1, 2], "{events:#?}");
+    Ok(())
+}
+
+/// While the end of a fault is postponed, another one ends on schedule, unless it awaits its first packet.
+pub(crate) fn postponed() -> Outcome {
+    let cluster = Cluster::start(3)?;
+    let loss = FaultSpec::new(FaultKind::Loss, Target::Loss(LossVariant::All10Percent));
+    for (waits, order) in [
+        (BTreeSet::new(), [1, 0]),
+        (BTreeSet::from([Wait::Packet]), [0, 1]),
+    ] {
+        let schedule = Schedule {
+            events: vec![
+                fault(0, FaultKind::Pause.at(NodeSet::One), 0, 200),
+                ScheduledFault {
+                    heal_after: waits,
+                    ..fault(1, loss, 100, 300)
+                },
+            ],
+            ..Schedule::default()
+        };
+        let mut polls = 0..50;
+        let mut hold = |step: Step<'_>| match !step.is_start && step.fault.id == 0 && polls.next().is_some() {
+            true => Hold::Keep,
+            false => Hold::Release,
+        };
+        let (conducted, events) = run_held(&cluster, &schedule, &StopRequest::new(), &mut |_| {}, &mut hold);
+        conducted?;
+        let stopped = events.iter().filter_map(|event| match event {
+            Event::Stopped { id, .. } => Some(*id),
+            _ => None,
+        });
+        ensure!(stopped.eq(order), "{events:#?}");
+    }
     Ok(())
 }
 

@@ -1,13 +1,13 @@
 //! Postponing the next step of a schedule, until the cluster has failed over or serves again, or a fault has met a packet.
 //!
 //! No fault starts meanwhile. While the end of a fault is postponed, those at other nodes stop on schedule, because they may be
-//! what prevents an election.
+//! what prevents an election. One that awaits its first packet has prevented nothing, so it continues.
 
 use std::time::Duration;
 
-use super::{Action, ConductError, Conductor, PartState};
+use super::{Action, ConductError, Conductor, Part, PartState};
 use crate::node::Node;
-use crate::schedule::ScheduledFault;
+use crate::schedule::{ScheduledFault, Wait};
 
 const POLL_NS: u64 = 20_000_000;
 
@@ -87,10 +87,9 @@ impl Conductor<'_> {
                 active: &Vec::from_iter(active),
                 is_healed: states.all(|state| matches!(state, PartState::Waiting | PartState::Healed)),
                 waited,
-                // An error recurs, and is reported, when the evidence is collected.
                 is_idle: &|id| {
                     let part = self.parts.iter().find(|part| part.event.id == id);
-                    part.is_some_and(|part| part.fault.is_idle(self.arena).unwrap_or(false))
+                    part.is_some_and(|part| self.is_idle(part))
                 },
             });
             if matches!(decision, Hold::Release | Hold::Abandon) {
@@ -100,16 +99,23 @@ impl Conductor<'_> {
             for other in
                 (0..self.parts.len()).filter(|other| decision == Hold::Keep && !is_start && *other != index)
             {
-                let is_due = self.time_ns(self.parts[other].event.stop_ms) <= now_ns
-                    && self.parts[other].nodes != self.parts[index].nodes;
-                let part = &mut self.parts[other];
-                part.overdue |= is_due && part.state != PartState::Waiting;
+                let part = &self.parts[other];
+                let is_due = part.state != PartState::Waiting
+                    && self.time_ns(part.event.stop_ms) <= now_ns
+                    && part.nodes != self.parts[index].nodes;
+                let awaits_packet = || part.event.heal_after.contains(&Wait::Packet) && self.is_idle(part);
+                self.parts[other].overdue = part.overdue || is_due && !awaits_packet();
             }
             if self.wait_until(now_ns + POLL_NS)? {
                 return Ok(Hold::Keep);
             }
             now_ns = self.clock.now_ns();
         }
+    }
+
+    fn is_idle(&self, part: &Part<'_>) -> bool {
+        // An error recurs, and is reported, when the evidence is collected.
+        matches!(part.state, PartState::InForce { .. }) && part.fault.is_idle(self.arena).unwrap_or(false)
     }
 
     /// Drops the faults that have not started, and ends the others. Returns whether a stop was requested.

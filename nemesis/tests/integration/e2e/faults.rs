@@ -197,6 +197,11 @@ fn faults_that_come_late_keep_their_order() {
 }
 
 #[test]
+fn a_fault_that_awaits_a_packet_outlasts_the_wait_of_another() {
+    succeed(&["postponed"]);
+}
+
+#[test]
 fn stop_request_heals_at_once() {
     succeed(&["interrupt"]);
 }
