@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Step};
-use splitbrain_nemesis::schedule::{FaultKind, ScheduledFault};
+use splitbrain_nemesis::schedule::{FaultKind, ScheduledFault, Wait};
 
 use super::{AFTER_TAKEOVER, Observer, Pacer};
 use crate::config::derived::Adaptation;
@@ -17,7 +17,7 @@ use crate::units::Span;
 
 /// How many faults are held without a failover before the run gives up.
 const ATTEMPTS: u32 = 2;
-/// The limit of the first attempt if the failover time is unknown.
+/// The limit of the first attempt if the failover time is unknown, and a second attempt follows.
 const FIRST_WAIT: Duration = Duration::from_secs(25);
 /// How long an isolated leader stays isolated after the first failover at most, so that its clients can observe stale data.
 const LINGER_MAX: Duration = Duration::from_secs(2);
@@ -100,7 +100,7 @@ impl Pacer {
                     }
                     Succession::Missed => age < this.failover.takeover.unwrap_or_default() + after,
                     Succession::Pending => {
-                        age < this.limited(this.takeover_wait()) || this.give_up(held, age)
+                        age < this.limited(this.takeover_wait(held)) || this.give_up(held, age)
                     }
                 })
         })
@@ -146,9 +146,7 @@ impl Pacer {
                 false
             }
             Succession::Pending => {
-                let is_first = this.failover.timeouts == 0 && this.scale.failover_time.is_none();
-                let can_retry = is_first && removals.any(|it| it.id > held.event.id);
-                age < if can_retry { limit.min(FIRST_WAIT) } else { limit } || this.give_up(held, age)
+                age < this.attempt_limit(held, Wait::FirstFailover, limit) || this.give_up(held, age)
             }
         })
     }
@@ -168,13 +166,26 @@ impl Pacer {
     }
 
     /// The longest wait for a takeover. A system that need not fail over gets only one attempt.
-    fn takeover_wait(&self) -> Duration {
+    fn takeover_wait(&self, held: Held<'_>) -> Duration {
         let known = self.failover.takeover.map(|time| LONG_FAULT.max(3 * time));
         match (self.scale.failover, self.failover.timeouts) {
             (Failover::Never, 0) => known.unwrap_or(LONG_FAULT),
             (Failover::Never, _) | (_, ATTEMPTS..) => Duration::ZERO,
-            (_, 0) => known.unwrap_or(FIRST_WAIT.min(self.scale.failover_wait())),
-            _ => known.unwrap_or(self.scale.failover_wait()),
+            _ => {
+                known.unwrap_or_else(|| self.attempt_limit(held, Wait::Takeover, self.scale.failover_wait()))
+            }
+        }
+    }
+
+    /// How much of `limit` this attempt gets. The first is cut short only if a later fault has the same wait for a new leader.
+    fn attempt_limit(&self, held: Held<'_>, wait: Wait, limit: Duration) -> Duration {
+        let is_first = self.failover.timeouts == 0 && self.scale.failover_time.is_none();
+        let is_retry = |it: &ScheduledFault| {
+            it.id > held.event.id && it.heal_after.contains(&wait) && self.plan.removes_client_leader(it)
+        };
+        match is_first && self.plan.faults.schedule.events.iter().any(is_retry) {
+            true => limit.min(FIRST_WAIT),
+            false => limit,
         }
     }
 
