@@ -29,6 +29,8 @@ pub(crate) enum Adaptation {
     SlowFailover(Span),
     /// From this time of the schedule on, its steps were late by this total.
     Delayed { from_ms: u64, total_ms: u64 },
+    /// This fault ended at this time, because a wait at or before its planned end did not apply to it.
+    EndedAt { fault: u32, stop_ms: u64 },
     /// This fault and the later ones were omitted: for lack of time, or else for this reason.
     Dropped { fault: u32, reason: Option<Omission> },
     /// The load ended this long after this fault.
@@ -37,7 +39,7 @@ pub(crate) enum Adaptation {
 
 impl Parts {
     /// Shifts the steps by the waits before them, so that the schedule can be replayed without waits.
-    fn delay(&mut self, delays: &BTreeMap<u64, u64>) {
+    fn delay(&mut self, delays: &BTreeMap<u64, u64>, stops_ms: &BTreeMap<u32, u64>) {
         let delayed = |ms: u64| {
             ms + delays
                 .range(..=ms)
@@ -45,7 +47,8 @@ impl Parts {
                 .map_or(0, |(_, total_ms)| *total_ms)
         };
         for fault in &mut self.faults.schedule.events {
-            (fault.start_ms, fault.stop_ms) = (delayed(fault.start_ms), delayed(fault.stop_ms));
+            fault.start_ms = delayed(fault.start_ms);
+            fault.stop_ms = stops_ms.get(&fault.id).copied().unwrap_or(delayed(fault.stop_ms));
         }
         let last_ms = self.faults.schedule.end_ms();
         let end_ms = match self.load.has_derived_time_limit {
@@ -61,7 +64,8 @@ impl Parts {
 impl Plan {
     /// The plan that a run executed, given its adaptations in order.
     pub(crate) fn adapted(&self, adaptations: &[Adaptation]) -> Result<Self> {
-        let (mut plan, mut delays, mut tail) = (self.clone(), BTreeMap::new(), None);
+        let (mut plan, mut tail) = (self.clone(), None);
+        let (mut delays, mut stops_ms) = (BTreeMap::new(), BTreeMap::new());
         for adaptation in adaptations {
             let Parts { load, faults, .. } = plan.draft();
             match *adaptation {
@@ -78,6 +82,7 @@ impl Plan {
                 }
                 Adaptation::SlowFailover(time) => faults.measured_failover_time = Some(time),
                 Adaptation::Delayed { from_ms, total_ms } => _ = delays.insert(from_ms, total_ms),
+                Adaptation::EndedAt { fault, stop_ms } => _ = stops_ms.entry(fault).or_insert(stop_ms),
                 Adaptation::Dropped { fault, reason } => {
                     match reason {
                         None => faults.schedule.omit_from(fault),
@@ -92,7 +97,7 @@ impl Plan {
             }
         }
         if !delays.is_empty() {
-            plan.draft().delay(&delays);
+            plan.draft().delay(&delays, &stops_ms);
         }
         if let Some(tail) = tail {
             let Parts {

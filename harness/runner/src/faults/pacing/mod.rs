@@ -9,6 +9,7 @@ mod recovery;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use splitbrain_nemesis::conductor::{Held, Hold, Step};
@@ -51,6 +52,8 @@ pub(super) struct Pacer {
     delayed: Duration,
     /// The delay by the current wait, which the run may interrupt.
     pending: Option<Adaptation>,
+    /// When the faults ended that it does not delay.
+    ends_ms: BTreeMap<u32, u64>,
     /// What is yet to be recorded.
     events: Vec<Event>,
 }
@@ -70,6 +73,7 @@ impl Pacer {
             previous_ms: 0,
             delayed: Duration::ZERO,
             pending: None,
+            ends_ms: BTreeMap::new(),
             events: Vec::new(),
         }
     }
@@ -94,6 +98,7 @@ impl Pacer {
             (hold != Hold::Release).then_some((hold, Some(wait)))
         });
         let decision = unmet.unwrap_or((Hold::Release, None));
+        self.note_ends(step, time_ms);
         // A schedule with fixed times is repeated with its waits, and any other with their durations.
         if !step.waited.is_zero() && (self.plan.faults.is_paced || self.stretch.is_some()) {
             let total_ms = Span(self.delayed + step.waited).as_millis();
@@ -103,12 +108,35 @@ impl Pacer {
             });
         }
         if decision.0 == Hold::Release {
-            self.events.extend(self.pending.take().map(Event::Adapted));
+            self.end_wait();
             (self.previous_ms, self.delayed) = (time_ms, self.delayed + step.waited);
             self.failover.release(step);
             self.recovery.release(step);
         }
         decision
+    }
+
+    /// Notes the faults that have ended, although the plan has their ends at or after this time of the step.
+    fn note_ends(&mut self, step: Step<'_>, time_ms: u64) {
+        let due_ms = time_ms..=time_ms + Span(step.waited).as_millis();
+        let now_ms = due_ms.end() + Span(self.delayed).as_millis();
+        for fault in &self.plan.faults.schedule.events {
+            let is_active = || step.active.iter().any(|held| held.event.id == fault.id);
+            if fault.start_ms < time_ms && due_ms.contains(&fault.stop_ms) && !is_active() {
+                self.ends_ms.entry(fault.id).or_insert(now_ms);
+            }
+        }
+    }
+
+    /// Records the delay by the current wait, and the ends that it did not delay.
+    fn end_wait(&mut self) {
+        let ends_ms = std::mem::take(&mut self.ends_ms);
+        if let Some(delay) = self.pending.take() {
+            let ends = ends_ms
+                .into_iter()
+                .map(|(fault, stop_ms)| Adaptation::EndedAt { fault, stop_ms });
+            self.events.extend(ends.chain([delay]).map(Event::Adapted));
+        }
     }
 
     fn evaluate(
@@ -215,7 +243,7 @@ impl Pacer {
 
     /// The same at the end of the schedule, which may have interrupted a wait.
     pub(super) fn finish(mut self) -> Vec<Event> {
-        self.events.extend(self.pending.map(Event::Adapted));
+        self.end_wait();
         self.events
     }
 }

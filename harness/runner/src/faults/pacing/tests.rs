@@ -105,6 +105,20 @@ fn a_run_gives_up_on_failovers_after_two_attempts() {
 }
 
 #[test]
+fn the_only_wait_for_a_failover_is_not_cut_short() {
+    let (planned, adapted, notes) = conduct("partition", Some(30_000), Some(100));
+    let faults = planned.faults.schedule.events.iter();
+    assert_eq!(
+        faults
+            .filter(|it| awaits_takeover(it) && it.removes_leader())
+            .count(),
+        1
+    );
+    assert_eq!(adapted.faults.measured_failover_time, Some(Span::seconds(30)));
+    assert_eq!(notes, [""; 0]);
+}
+
+#[test]
 fn no_fault_follows_one_after_which_the_replicas_diverged() {
     let (_, adapted, _) = conduct("partition:bridge,kill:all", None, Some(0));
     assert_eq!(adapted.faults.schedule.events.len(), 1);
@@ -194,9 +208,12 @@ fn overlapping_faults_are_stretched_together() {
     );
     let events = &run.adapted.faults.schedule.events;
     assert!(events.windows(2).any(|pair| pair[1].start_ms < pair[0].stop_ms));
-    // The first two precede the stretch, and the end of the load heals the last.
-    for (fault, (_, stop_ms)) in events[..events.len() - 1].iter().zip(run.active_ms).skip(2) {
-        assert_eq!(fault.stop_ms, stop_ms, "{fault:?}");
+    // One ends while another awaits the failover, which the next poll notices. The end of the load heals the last.
+    for (fault, (_, stop_ms)) in events[..events.len() - 1].iter().zip(run.active_ms) {
+        assert!(
+            (stop_ms..=stop_ms + 20).contains(&fault.stop_ms),
+            "{fault:?} ended at {stop_ms}"
+        );
     }
 }
 
