@@ -72,7 +72,13 @@ fn sort(losses: &mut [(Option<usize>, &Before)]) {
             .path
             .file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(b"LOG"));
-        before.unsynced > 0 && !is_diagnostic && (bytes.is_none() || before.since_sync.is_none())
+        let was_synced = before.since_sync.is_some();
+        !is_diagnostic
+            && if was_synced {
+                bytes.is_none()
+            } else {
+                before.unsynced > 0
+            }
     };
     losses.sort_by_key(|loss| (!is_emptied(loss), size(loss)));
     let first = losses
@@ -194,6 +200,7 @@ mod tests {
             ("LOG", 9_000, None),
             ("snap", 3_000, None),
             ("tmp", 50, None),
+            ("removed", 0, Some(950)),
         ];
         let files = files.map(|(path, unsynced, ms)| Before {
             ino: 0,
@@ -201,11 +208,13 @@ mod tests {
             unsynced,
             since_sync: ms.map(Duration::from_millis),
         });
-        let mut losses = files.each_ref().map(|it| (Some(it.unsynced), it));
+        let mut losses = files
+            .each_ref()
+            .map(|it| (Some(it.unsynced).filter(|bytes| *bytes > 0), it));
         sort(&mut losses);
         assert_eq!(
             losses.map(|(_, it)| it.path.to_str().unwrap()),
-            ["snap", "tmp", "wal", "old.log", "LOG"]
+            ["snap", "tmp", "removed", "wal", "old.log", "LOG"]
         );
     }
 }
