@@ -62,8 +62,8 @@ fn renames(node: Node, inventory: &Inventory, remaining: &[(Ino, PathBuf)]) -> V
     inventory.0.iter().filter_map(rename).take(FILES_MAX).collect()
 }
 
-/// Sorts files with their lost bytes, which are `None` if the file is gone. The largest that were removed or never synced come
-/// first. The others follow by their last sync, because a server syncs its log most often.
+/// Sorts files with their lost bytes, which are `None` if the file is gone. Those that are gone despite a sync come first, and then
+/// the largest that were never synced. The others follow by their last sync, because a server syncs its log most often.
 fn sort(losses: &mut [(Option<usize>, &Before)]) {
     let size = |(bytes, before): &(Option<usize>, &Before)| Reverse(bytes.unwrap_or(before.unsynced));
     let is_emptied = |(bytes, before): &(Option<usize>, &Before)| {
@@ -80,7 +80,7 @@ fn sort(losses: &mut [(Option<usize>, &Before)]) {
                 before.unsynced > 0
             }
     };
-    losses.sort_by_key(|loss| (!is_emptied(loss), size(loss)));
+    losses.sort_by_key(|loss| (!is_emptied(loss), loss.1.since_sync.is_none(), size(loss)));
     let first = losses
         .iter()
         .take(EMPTIED_MAX)
@@ -214,7 +214,7 @@ mod tests {
         sort(&mut losses);
         assert_eq!(
             losses.map(|(_, it)| it.path.to_str().unwrap()),
-            ["snap", "tmp", "removed", "wal", "old.log", "LOG"]
+            ["removed", "snap", "wal", "old.log", "LOG", "tmp"]
         );
     }
 }
