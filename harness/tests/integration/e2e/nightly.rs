@@ -93,7 +93,7 @@ fn a_nightly_comparison_fails_and_names_the_read_mode_that_became_stale() {
     let output = night("raft/read-index-without-heartbeat", 1);
     assert_contains(&output, &["2 nightly runs", "raft read-index", "The gate failed"]);
     let page = workspace.read("nights/reads/campaign.html");
-    assert_contains(&page, &["id=\"comparison-1\"", "Read latency"]);
+    assert_contains(&page, &["id=\"comparison-1\""]);
     assert!(!page.contains("What the hunts tested"));
 }
 

@@ -138,3 +138,16 @@ fn costs_change_only_beyond_their_noise() {
     assert_eq!([with(Some(1.0), 660, 550.0), with(None, 600, 300.0)], [0, 0]);
     assert_eq!([with(Some(1.5), 600, 300.0), with(Some(1.0), 900, 900.0)], [1, 2]);
 }
+
+#[test]
+fn the_latency_is_plotted_unless_the_host_was_always_overloaded() {
+    for is_overloaded in [false, true] {
+        let mut trend = trend(&[Outcome::Held, Outcome::Held]);
+        for night in &mut trend.0 {
+            let row = &mut night.comparison.settings[0].rows[0];
+            (row.staleness.reads, row.read_latency_ms.p50, row.overloaded) = (100, 2.0, is_overloaded);
+        }
+        let plots = crate::plots::trend_plots(&trend);
+        assert_eq!(plots.iter().any(|it| it.title == "Read latency"), !is_overloaded);
+    }
+}
