@@ -52,6 +52,11 @@ impl RunResults {
         Some(counterexample.unwrap_or_else(|| format!("finding-{}", at + 1)))
     }
 
+    /// Whether the page has evidence to list. What prevents a pass is listed as a gap.
+    pub(crate) fn has_evidence(&self) -> bool {
+        self.evidence.iter().any(|it| !it.prevents_pass())
+    }
+
     /// Whether the verdict's reason or a finding has this text.
     pub(crate) fn states(&self, text: &str) -> bool {
         self.reason.contains(text)

@@ -1,6 +1,7 @@
 //! Converts the results of a run into the values that its templates display.
 
 use askama::Template;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
 use crate::assets;
@@ -128,6 +129,15 @@ pub(crate) struct Badge {
     pub(crate) class: &'static str,
     pub(crate) glyph: &'static str,
     pub(crate) text: &'static str,
+}
+
+/// The reads from which the rate of stale reads is computed.
+pub(crate) fn basis_of_rate(staleness: &StalenessFigures) -> String {
+    let counts = staleness.load_reads.map(|reads| {
+        let stale = (staleness.stale_per_million * reads as f64 / 1e6).round();
+        format!("{} of {} ", count(stale as u64), count(reads))
+    });
+    counts.unwrap_or_default() + "before the final reads"
 }
 
 /// The verdict of a run, or the error of the tested system that prevented one.
@@ -352,18 +362,10 @@ impl<'a> ClaimRow<'a> {
             reads: count(staleness.reads),
             stale: count(staleness.stale_reads),
             per_million: quantity(staleness.stale_per_million),
-            per_million_of: match staleness.load_reads {
-                _ if staleness.stale_reads == 0 => String::new(),
-                Some(reads) if reads == staleness.reads => String::new(),
-                Some(reads) => {
-                    let stale = (staleness.stale_per_million * reads as f64 / 1e6).round();
-                    format!(
-                        "{} of {} before the final reads",
-                        count(stale as u64),
-                        count(reads)
-                    )
-                }
-                None => "before the final reads".to_owned(),
+            per_million_of: match staleness.stale_reads == 0 || staleness.load_reads == Some(staleness.reads)
+            {
+                true => String::new(),
+                false => basis_of_rate(staleness),
             },
             worst: format!(
                 "{}, {}",
@@ -471,15 +473,21 @@ pub(crate) fn json_for_script(data: &impl Serialize) -> String {
 
 /// Encodes a path relative to the page as a URL that cannot name another scheme or host.
 pub(crate) fn href(path: &str) -> String {
-    let mut out = String::from("./");
-    for byte in path.trim_start_matches('/').bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_./".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'_')
+        .remove(b'.')
+        .remove(b'/');
+    format!("./{}", utf8_percent_encode(path.trim_start_matches('/'), ESCAPED))
+}
+
+/// The same with the fragment of a place in that page.
+pub(crate) fn href_at(path: &str, fragment: Option<&str>) -> String {
+    let path = href(path);
+    match fragment {
+        Some(fragment) => format!("{path}#{fragment}"),
+        None => path,
     }
-    out
 }
 
 #[cfg(test)]

@@ -37,10 +37,7 @@ pub struct ReportLink {
 
 impl ReportLink {
     pub(crate) fn href(&self) -> String {
-        let path = crate::page::href(&self.path);
-        self.anchor
-            .iter()
-            .fold(path, |path, anchor| format!("{path}#{anchor}"))
+        crate::page::href_at(&self.path, self.anchor.as_deref())
     }
 }
 
@@ -70,8 +67,6 @@ pub struct RunData<'a> {
     pub concurrency: u64,
     /// The configuration of the run, name and value, in the order to be shown.
     pub configuration: &'a [(String, String)],
-    /// What the system offers, but the run did not use, a sentence each.
-    pub untested: &'a [String],
     /// The log files of the nodes, as paths relative to the page.
     pub logs: &'a [String],
     /// The page of the campaign that the run belongs to, relative to this one.
@@ -98,7 +93,6 @@ impl<'a> RunData<'a> {
             staleness: &[],
             concurrency: 0,
             configuration: &[],
-            untested: &[],
             logs: &[],
             dashboard: None,
         }

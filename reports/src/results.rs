@@ -310,6 +310,9 @@ pub struct RunResults {
     /// Why the timings may describe the host or the clients, and not the system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_warning: Option<String>,
+    /// What the system offers, but the run did not use, a phrase each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<String>,
     /// The fraction of the requests of the load that succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub availability: Option<f64>,

@@ -120,8 +120,10 @@ fn stale_reads(history: &Operations, staleness: &[ReadStaleness]) -> Vec<usize> 
 
 /// The counterexample's ops and nearby ops on the same key, especially updates.
 fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
+    let shown = report.results.claims.iter().flat_map(|claim| &claim.shown_by);
+    let mut rows = BTreeSet::from_iter(shown.filter_map(|op| report.history.position(op.index)));
     let Some(counterexample) = &report.results.counterexample else {
-        return Vec::new();
+        return Vec::from_iter(rows);
     };
     let of_key = positions(report.history, |op| op.key.0 == counterexample.key);
     let mutators: Vec<usize> = of_key
@@ -129,8 +131,6 @@ fn neighbourhood(report: &RunData<'_>) -> Vec<usize> {
         .copied()
         .filter(|&at| !report.history.ops[at].is_read())
         .collect();
-    let shown = report.results.claims.iter().flat_map(|claim| &claim.shown_by);
-    let mut rows = BTreeSet::from_iter(shown.filter_map(|op| report.history.position(op.index)));
     for op in &counterexample.ops {
         let Some(at) = report.history.position(op.index) else {
             continue;
@@ -254,7 +254,6 @@ mod tests {
             staleness,
             concurrency: 4,
             configuration: &[],
-            untested: &[],
             logs: &[],
             dashboard: None,
         };

@@ -248,13 +248,10 @@ fn each_finding_is_stated_once_and_its_link_selects_its_counterexample() {
 
 #[test]
 fn a_pass_lists_what_was_not_tested_before_its_claims() {
-    let run = sample_run::run(5, 2_000).with_verdict("pass");
-    let untested = ["Other read modes: lease".to_owned()];
-    let page = run_page(&splitbrain_reports::RunData {
-        untested: &untested,
-        ..run.report()
-    });
-    assert!(page.find(&untested[0]).unwrap() < page.find("id=\"claims\"").unwrap());
+    let mut run = sample_run::run(5, 2_000).with_verdict("pass");
+    run.results.untested = vec!["Other read modes: lease".to_owned()];
+    let page = run_page(&run.report());
+    assert!(page.find(&run.results.untested[0]).unwrap() < page.find("id=\"claims\"").unwrap());
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The sentences that accompany the verdict of a run.
 
+use std::collections::BTreeSet;
+
 use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::assessment::FindingKind;
 use splitbrain_reports::read_cost::Missing;
@@ -22,7 +24,7 @@ use crate::workload::ops::OWN_RULE;
 /// A shorter wait for a free client gets no warning, however fast the system is.
 const WAIT_MS_MIN: f64 = 100.0;
 
-/// Sets the hints, the statistics, and the notes, which include both.
+/// Sets what was not tested, the hints, the statistics, and the notes, which include the last two.
 pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Option<&Acceleration>) {
     let (plan, facts) = (&run.plan, &run.facts);
     results.hints = hints(run)
@@ -30,6 +32,7 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
         .chain(faketime_hint(plan, results))
         .collect();
     results.load_warning = load_warning(run);
+    results.untested = untested(plan, results);
     results.statistics = statistics(run);
     let mut all = results.statistics.clone();
     all.extend(notes(run, &results.hints));
@@ -56,6 +59,29 @@ pub(super) fn add(run: &Recording, results: &mut RunResults, acceleration: Optio
         )
     }));
     results.notes = all;
+}
+
+/// The read modes and the faults that a run did not use.
+fn untested(plan: &Plan, results: &RunResults) -> Vec<String> {
+    let modes = plan
+        .system()
+        .map(|system| system.read_modes())
+        .unwrap_or_default();
+    let skipped = modes
+        .iter()
+        .filter(|mode| plan.read_modes.iter().all(|it| it.name != mode.name));
+    let skipped = Vec::from_iter(skipped.map(|mode| mode.name.as_str()));
+    let injected = results.faults.iter().filter(|it| it.took_effect());
+    let faults = match Vec::from_iter(BTreeSet::from_iter(injected.map(|it| it.kind.as_str()))) {
+        kinds if kinds.is_empty() => match results.faults.iter().find_map(|it| it.no_effect.as_ref()) {
+            Some(reason) => format!("Faults: none counts as tested, because {reason}"),
+            None => "Faults of any type".to_owned(),
+        },
+        kinds => format!("Faults other than {}", kinds.join(", ")),
+    };
+    let modes = (!skipped.is_empty() && !plan.is_driverless())
+        .then(|| format!("Other read modes: {}", skipped.join(", ")));
+    modes.into_iter().chain([faults]).collect()
 }
 
 /// A likely cause if a node with libfaketime failed before any fault. The library breaks `time.sleep` of Python 3.11, for example.
@@ -100,6 +126,12 @@ fn hints(run: &Recording) -> Vec<String> {
         .filter(|_| is_slow || facts.load_start_ns.is_none());
     hints.extend(latency.map(|it| format!("hint: with --latency {it}, the round trips of a request may exceed --op-timeout (now {}) or the timeouts of the system; lower it, or raise those", plan.load.op_timeout)));
     hints.extend_from_slice(&facts.teardown.hints);
+    let is_file = plan.system().is_ok_and(|it| !it.is_bundled());
+    if is_file && facts.load_start_ns.is_none() && !facts.crashes.is_empty() {
+        hints.push(
+            "hint: the cluster did not start; `splitbrain doctor` shows the command of each node".to_owned(),
+        );
+    }
     // A node that never started needs a correction, unless its file expects it to retry.
     let retries = plan.spec().processes.iter().any(|it| it.restart);
     if facts.load_start_ns.is_some() || retries {

@@ -1,6 +1,6 @@
 //! The results of a run, from what was recorded and judged to the files of its folder.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 
 use splitbrain_check::{OpKind, Operation, Operations};
 use splitbrain_checker::history::{NodeName, Outcome};
@@ -85,26 +85,6 @@ fn dashboard(run: &RunDirectory) -> Option<String> {
     })
 }
 
-/// The read modes and the faults that a run did not use.
-fn untested(plan: &Plan, results: &RunResults) -> Vec<String> {
-    let modes = plan
-        .system()
-        .map(|system| system.read_modes())
-        .unwrap_or_default();
-    let skipped = modes
-        .iter()
-        .filter(|mode| plan.read_modes.iter().all(|it| it.name != mode.name));
-    let skipped = Vec::from_iter(skipped.map(|mode| mode.name.as_str()));
-    let injected = results.faults.iter().filter(|it| it.took_effect());
-    let faults = match Vec::from_iter(BTreeSet::from_iter(injected.map(|it| it.kind.as_str()))) {
-        kinds if kinds.is_empty() => "Faults: none took effect".to_owned(),
-        kinds => format!("Faults other than {}", kinds.join(", ")),
-    };
-    let modes = (!skipped.is_empty() && !plan.is_driverless())
-        .then(|| format!("Other read modes: {}", skipped.join(", ")));
-    modes.into_iter().chain([faults]).collect()
-}
-
 /// Writes `report.html`, `cause.json` and the plots.
 ///
 /// # Errors
@@ -149,7 +129,6 @@ pub(crate) fn store_report(
         staleness: &staleness,
         concurrency: plan.load.concurrency as u64,
         configuration: &configuration,
-        untested: &untested(plan, results),
         logs: &folder.node_logs(&plan.all_nodes()),
         ..RunData::new(results, routed.as_ref().unwrap_or(&run.operations))
     };

@@ -62,7 +62,6 @@ impl SyntheticRun {
             staleness: &self.staleness,
             concurrency: self.concurrency,
             configuration: &self.configuration,
-            untested: &[],
             logs: &[],
             dashboard: None,
         }

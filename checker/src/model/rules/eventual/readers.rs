@@ -91,7 +91,7 @@ impl Readers {
             findings.inconclusive(|| {
                 format!(
                     "process {process}'s final read did not succeed, so the final state of its replica is unknown; \
-                     repeat each final read until it succeeds"
+                     the history needs a successful final read of each process"
                 )
             });
         }

@@ -112,6 +112,9 @@ fn evaluate(run: &Recording) -> Option<Condition> {
                 .to_owned()
         }
     };
-    let met = "every fault took effect and was healed";
+    let met = match run.faults.iter().all(FaultRecord::took_effect) {
+        true => "every fault took effect and was healed",
+        false => "every fault was injected and healed",
+    };
     (scheduled > 0).then(|| condition("faults-took-effect", met, &problems, advice))
 }

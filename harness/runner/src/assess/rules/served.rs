@@ -10,11 +10,12 @@ use splitbrain_reports::results::{Condition, FaultRecord};
 use crate::assess::Recording;
 use crate::assess::names::SERVED_AFTER_FAULTS;
 use crate::assess::outcome::{Outcome, condition, conditions};
+use crate::output::reads_of;
 
 pub(super) fn check_before_faults(run: &Recording) -> Vec<Outcome> {
     let [before, _] = quiet_ns(&run.faults);
     let (name, when) = match run.faults.is_empty() {
-        true => ("served", "in the whole run"),
+        true => ("served", "during the run"),
         false => ("served-before-faults", "before the faults"),
     };
     conditions(
@@ -56,11 +57,7 @@ fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condi
         ("writes".to_owned(), weights.write > 0, 0),
         ("cas".to_owned(), weights.cas > 0, 0),
     ];
-    counts.extend(
-        plan.read_modes
-            .iter()
-            .map(|mode| (format!("{} reads", mode.name), true, 0)),
-    );
+    counts.extend(plan.read_modes.iter().map(|mode| (reads_of(&mode.name), true, 0)));
     let (mut all, mut failed) = (0_u64, 0_u64);
     let mut refused = vec![0_u64; counts.len()];
     for op in ops_in(run.operations(), period) {

@@ -95,7 +95,7 @@ fn first_anomaly(results: &RunResults, nemesis: &[NemesisEvent]) -> Option<Entry
             exit_ns(&ended.node, results.load_end_ns, nemesis)?,
             Some(&ended.node),
             source::VIOLATION,
-            format!("✗ {}", ended.how),
+            format!("✗ {}", ended.how.trim_start_matches(&format!("{}: ", ended.node))),
         ))
     });
     let has_no_other_record =
