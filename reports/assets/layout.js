@@ -6,7 +6,7 @@ const Layout = (() => {
   /** What the lanes of clients may take together before they become thinner. */
   const ROOM = 420;
 
-    /** A row for each fault, and the type of each row. Faults share one if they have the same type and do not overlap. */
+  /** A row for each fault, and the type of each row. Faults share one if they have the same type and do not overlap. */
   function packed(faults, end) {
     const rows = [];
     const faultRows = faults.map(({ kind, start, stop }) => {

@@ -59,7 +59,7 @@ class Linearizations {
     const lines = [];
     if (place !== undefined) lines.push([name, `number ${(place + 1).toLocaleString('en')} of ${order.rows.length.toLocaleString('en')}`]);
     else lines.push([name, this.absent(row, object)]);
-    if (!whole && order.state !== '') lines.push(['It leaves', order.state]);
+    if (!whole && order.state !== '') lines.push(['That order leaves', order.state]);
     return lines;
   }
 

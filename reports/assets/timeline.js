@@ -68,15 +68,22 @@ class Timeline extends Stage {
     return view.isWhole ? null : (view.from + view.to) / 2;
   }
 
-  save() {
+  /** The state as the fragment of a URL. */
+  fragment() {
     const state = new URLSearchParams(this.filters.state());
     if (!this.view.isWhole) state.set('t', `${Math.round(this.view.from)}-${Math.round(this.view.to)}`);
     if (this.selected !== null) state.set('op', String(this.ops.index[this.selected]));
     const folded = this.folds.state();
     if (folded !== null) state.set('folded', folded);
-    const hash = state.size === 0 ? '' : `#${state}`;
-    if (hash === location.hash || (hash === '' && !location.hash.includes('='))) return;
-    history.replaceState(null, '', hash === '' ? '#' : hash);
+    return state.size === 0 ? '' : `#${state}`;
+  }
+
+  /** Writes a changed state to the URL, unless that has a new fragment whose `hashchange` event is still to come. */
+  save() {
+    const fragment = this.fragment();
+    if (location.hash !== this.saved.hash || fragment === this.saved.fragment) return;
+    history.replaceState(null, '', fragment || '#');
+    this.saved = { hash: location.hash, fragment };
   }
 
   /** Restores the state in the hash. A hash without `=` is an anchor, which may be that of a counterexample. */
@@ -96,6 +103,7 @@ class Timeline extends Stage {
       else Details.fill(this.panel, [['Op', `${state.get('op')} is not among the ops of this page; see history.jsonl`]], 'Selected op');
       if (isState) document.getElementById('timeline').scrollIntoView();
     }
+    this.saved = { hash: location.hash, fragment: this.fragment() };
     this.changed();
   }
 

@@ -334,7 +334,14 @@ fn a_link_selects_its_counterexample_in_a_narrow_window() {
     for (fragment, op) in [("counterexample", culprit.index), ("op=5&ops=4,5", 5)] {
         let is_selected = format!("window.timeline?.ops?.index[timeline.selected] === {op}");
         browser.open(&format!("file://{}#{fragment}", page.display()), &is_selected);
+        assert_eq!(
+            browser.eval("timeline.save(), location.hash"),
+            format!("#{fragment}")
+        );
     }
+    // The page has not yet been notified of this fragment.
+    let race = "timeline.select(0, false), location.hash = '#op=9', timeline.save(), location.hash";
+    assert_eq!(browser.eval(race), "#op=9");
     let widths = "[...document.querySelectorAll('#plot-rate svg')].map((svg) => svg.getBoundingClientRect().width > 340)";
     assert_eq!(browser.eval(widths), json!([false, true]));
     assert_eq!(
