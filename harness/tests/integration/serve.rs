@@ -500,9 +500,9 @@ fn runs_are_folded_below_what_they_belong_to() {
     let text = server.get("/").text();
     assert!(text.contains("3 entries, newest first"), "{text}");
     for below in [
-        "<details><summary>26 runs: 1 with a violation, 25 passed</summary>",
-        "<details><summary>2 runs: 1 with a violation, 1 passed</summary>",
-        "<details><summary>1 run: passed</summary>",
+        "<details><summary>26 stored runs: 1 with a violation, 25 passed</summary>",
+        "<details><summary>2 stored runs: 1 with a violation, 1 passed</summary>",
+        "<details><summary>1 stored run: passed</summary>",
         "<strong>nightly, nightly run 2026-01-06</strong>",
     ] {
         assert!(text.contains(below), "{below}: {text}");
@@ -527,7 +527,7 @@ fn runs_are_folded_below_what_they_belong_to() {
     let found = server.get("/?q=zab-3n").text();
     assert!(found.contains("1 of 3 found"), "{found}");
     assert!(
-        found.contains("<details open><summary>1 of 26 runs: with a violation</summary>"),
+        found.contains("<details open><summary>1 of 26 stored runs: with a violation</summary>"),
         "{found}"
     );
     assert_eq!(server.get("/?below=nothing").status, 404);

@@ -12,7 +12,7 @@ use super::nights::NightFigures;
 use super::results::{Campaign, Failure, FailureState, Kept, State};
 use crate::assets;
 use crate::format::{count, duration_ms, plural, quantity};
-use crate::page::{Badge, Fact, PlotView, error_badge, href, json_for_script, verdict_badge};
+use crate::page::{Badge, Fact, PlotView, error_badge, href_at, json_for_script, verdict_badge};
 use crate::plots;
 use crate::results::RunVerdict;
 
@@ -263,7 +263,7 @@ impl<'a> FailureRow<'a> {
             count: count(failure.count),
             rate: quantity(failure.per_hundred_runs),
             href: match &failure.kept {
-                Kept::Page(path) => Some(href(path)),
+                Kept::Page(path) => Some(href_at(path, failure.anchor.as_deref())),
                 _ => None,
             },
             without: without(&failure.kept),

@@ -154,6 +154,8 @@ pub struct Failure {
     pub command: String,
     /// The stored artifacts of that run.
     pub kept: Kept,
+    /// The place of the failure in its report.
+    pub anchor: Option<String>,
 }
 
 /// A shape in which a failure was seen.

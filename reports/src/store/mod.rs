@@ -2,11 +2,12 @@
 //! reports.
 
 use askama::Template;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::assets;
 use crate::format::{count, plural, quantity};
-use crate::page::{Badge, verdict_badge};
-use crate::results::RunVerdict;
+use crate::page::{Badge, error_badge, verdict_badge};
+use crate::results::{RunVerdict, SystemError};
 
 /// A page of the list.
 #[derive(Clone, Debug, PartialEq)]
@@ -83,6 +84,8 @@ pub struct ListEntry {
     pub read_modes: String,
     /// The verdict, if there is one.
     pub verdict: Option<RunVerdict>,
+    /// The error of the tested system that prevented a verdict.
+    pub system_error: Option<SystemError>,
     /// The reason for the verdict.
     pub reason: String,
     /// The ids of its failures.
@@ -243,11 +246,7 @@ impl ListTemplate<'_> {
 
 /// Percent-encodes text as a URL component.
 fn encoded(text: &str) -> String {
-    let encode = |byte: u8| match byte {
-        byte if byte.is_ascii_alphanumeric() => char::from(byte).to_string(),
-        byte => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 #[derive(Template)]
@@ -284,7 +283,9 @@ impl<'a> Row<'a> {
         };
         Self {
             entry,
-            badge: entry.verdict.map_or(none, verdict_badge),
+            badge: (entry.system_error.map(error_badge))
+                .or(entry.verdict.map(verdict_badge))
+                .unwrap_or(none),
             below: entry
                 .below
                 .iter()

@@ -5,11 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 use splitbrain_reports::comparison::{Comparison, Setting};
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::{RunResults, RunVerdict, SystemError};
 
 use super::files::{NOT_FOUND, Store};
 use crate::campaign::dashboard::{ListedBug, Summary};
 use crate::campaign::directory::CampaignDirectory;
+use crate::campaign::known_issues::date_of;
 use crate::campaign::nightly::is_merged;
 use crate::campaign::plan::Header;
 use crate::campaign::signature;
@@ -40,7 +41,7 @@ pub(super) struct Entry {
     pub(super) directory: PathBuf,
     /// The file name of its report, if it has one.
     pub(super) page: Option<String>,
-    /// The start time, such as `20260131T030012Z`, or the modification time if that is unknown.
+    /// The start time, such as `20260131T030012Z`, the date of a nightly run, or else the modification time.
     pub(super) time: String,
     /// The system, node count and faults.
     pub(super) about: String,
@@ -48,6 +49,7 @@ pub(super) struct Entry {
     pub(super) read_modes: String,
     /// `None` if the results are missing or unreadable.
     pub(super) verdict: Option<RunVerdict>,
+    pub(super) system_error: Option<SystemError>,
     pub(super) reason: String,
     pub(super) signatures: Vec<String>,
     /// The bugs that it shows, and the path of the dashboard that describes them, relative to the store.
@@ -55,7 +57,7 @@ pub(super) struct Entry {
     pub(super) dashboard: Option<PathBuf>,
     /// The label of a nightly run that has no summary of its own.
     pub(super) night: Option<String>,
-    /// What a campaign knows about other entries.
+    /// What a campaign knows about other entries, until [`complete`] has added it to them.
     pub(super) summary: Option<Summary>,
     /// The path of the run that this one was shrunk from, as recorded at that time.
     pub(super) shrunk_from: Option<PathBuf>,
@@ -71,6 +73,32 @@ impl Entry {
         words
             .iter()
             .all(|word| self.words.contains(word) || self.bugs.iter().any(|id| id.contains(word)))
+    }
+
+    /// Adds what the dashboard in `directory` says about this entry. Its own entry has all its bugs.
+    fn add_summary(&mut self, directory: &Path, summary: &Summary, is_own: bool) {
+        let Ok(within) = self.directory.strip_prefix(directory) else {
+            return;
+        };
+        let is_listed =
+            |night: &&String| self.directory.parent() == Some(directory) && **night <= summary.night;
+        let night = self.night.as_ref().filter(is_listed);
+        let shows = |bug: &&ListedBug| {
+            is_own
+                || night.is_some_and(|night| bug.nights.contains(night))
+                || bug.run.as_deref() == Some(within)
+        };
+        let bugs = Vec::from_iter(summary.bugs.iter().filter(shows).map(|bug| bug.id.clone()));
+        if night.is_none() && bugs.is_empty() {
+            return;
+        }
+        if let Some((verdict, reason)) = night.and_then(|night| summary.verdict_of(night)) {
+            (self.verdict, self.reason) = (Some(verdict), reason);
+            self.about = summary.subjects.join(", ");
+        }
+        self.bugs.extend(bugs);
+        self.dashboard = Some(directory.join(Path::new(&summary.page).file_name().unwrap_or_default()));
+        self.words = words(self);
     }
 
     /// Whether the entry in `directory` belongs to this one: a run of a comparison or campaign, or a run that
@@ -111,42 +139,13 @@ pub(super) fn read(store: &Store, file: &Path, kind: Kind, modified: SystemTime)
 
 /// Adds what the dashboards say about the other entries: the verdicts of nightly runs, and the IDs of bugs.
 pub(super) fn complete(store: &Path, entries: &mut [Entry]) {
-    let summaries = entries
-        .iter()
-        .filter_map(|it| Some((it.directory.clone(), it.summary.clone()?)));
-    for (directory, summary) in Vec::from_iter(summaries) {
-        let dashboard = directory.join(Path::new(&summary.page).file_name().unwrap_or_default());
-        for entry in entries
-            .iter_mut()
-            .filter(|it| it.directory.starts_with(&directory))
-        {
-            let night = entry
-                .night
-                .as_ref()
-                .filter(|_| entry.directory.parent() == Some(&directory));
-            let latest =
-                |night: &String| (*night == summary.night).then(|| (summary.verdict, summary.reason.clone()));
-            let verdict =
-                night.and_then(|night| summary.verdicts.get(night).cloned().or_else(|| latest(night)));
-            let is_own = entry.summary.as_ref() == Some(&summary);
-            let shows = |bug: &&ListedBug| {
-                is_own
-                    || night.is_some_and(|night| bug.nights.contains(night))
-                    || bug
-                        .run
-                        .as_ref()
-                        .is_some_and(|run| entry.directory.strip_prefix(&directory) == Ok(run))
-            };
-            let bugs = Vec::from_iter(summary.bugs.iter().filter(shows).map(|bug| bug.id.clone()));
-            if night.is_some_and(|night| *night <= summary.night) || !bugs.is_empty() {
-                entry.bugs.extend(bugs);
-                entry.dashboard = Some(dashboard.clone());
-                if let Some((verdict, reason)) = verdict {
-                    (entry.verdict, entry.reason, entry.about) =
-                        (Some(verdict), reason, summary.subjects.join(", "));
-                }
-                entry.words = words(entry);
-            }
+    for at in 0..entries.len() {
+        let Some(summary) = entries[at].summary.take() else {
+            continue;
+        };
+        let directory = entries[at].directory.clone();
+        for (other, entry) in entries.iter_mut().enumerate() {
+            entry.add_summary(&directory, &summary, other == at);
         }
     }
     for entry in entries
@@ -175,6 +174,7 @@ pub(super) fn blank(kind: Kind, name: String) -> Entry {
         about: String::new(),
         read_modes: String::new(),
         verdict: None,
+        system_error: None,
         reason: String::new(),
         signatures: Vec::new(),
         bugs: Vec::new(),
@@ -243,7 +243,7 @@ fn run(text: &ReadFile<'_>) -> Entry {
     };
     match results {
         Ok(results) => {
-            entry.verdict = Some(results.verdict);
+            (entry.verdict, entry.system_error) = (Some(results.verdict), results.error_of_system());
             let signatures = signature::of_results(&subject, &results);
             entry.signatures = signatures.into_iter().map(|signature| signature.id).collect();
             entry.reason = results.reason;
@@ -328,6 +328,9 @@ fn hunt(name: &str, text: &ReadFile<'_>) -> Entry {
                 about: listed.tried,
                 page: Some(hunt::PAGE.to_owned()),
                 verdict: Some(listed.verdict),
+                system_error: found
+                    .system_error
+                    .filter(|_| listed.verdict == RunVerdict::HarnessError),
                 reason: listed.reason,
                 read_modes: found.read_modes,
                 signatures: found.signatures,
@@ -349,6 +352,8 @@ fn plan(text: &ReadFile<'_>) -> Entry {
             let name = format!("{}, nightly run {}", header.campaign, header.night);
             let mut entry = blank(Kind::Campaign, name);
             entry.about = format!("{} planned", plural(header.units as u64, "test"));
+            // A copy of the directory has another modification time.
+            entry.time = date_of(&header.night).replace('-', "");
             entry.night = Some(header.night);
             entry
         }
@@ -425,7 +430,7 @@ mod tests {
             "splitbrain": "", "campaign": "c", "night": "2026-01-02", "started": "", "verdict": "pass", "reason": "",
             "page": "campaign.html", "subjects": [], "read-modes": [], "signatures": [],
             "verdicts": {"2026-01-01": ["violation", "why"], "2026-01-02": ["pass", ""]},
-            "bugs": [{"id": "0a1b2c3d", "nights": ["2026-01-01", "2026-01-01"], "run": "2026-01-01/bugs/run"}],
+            "bugs": [{"id": "0a1b2c3d", "nights": ["2026-01-01"], "run": "2026-01-01/bugs/run"}],
         });
         let at = |kind, path: &str| Entry {
             directory: Path::new("c").join(path),

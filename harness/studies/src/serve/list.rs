@@ -83,7 +83,7 @@ fn with_children(tree: &Tree, hits: &Hits, filter: &Filter, at: usize, is_listed
     listed
 }
 
-/// `3 runs: 1 with a violation, 2 passed`; `3 runs: all passed`.
+/// Such as `3 stored runs: 1 with a violation, 2 passed`. A hunt or a campaign removes most runs that passed.
 fn summary(tree: &Tree, found: &[usize], of: usize) -> String {
     let verdicts = || found.iter().map(|at| tree.entry(*at).verdict);
     let counts = [
@@ -103,8 +103,8 @@ fn summary(tree: &Tree, found: &[usize], of: usize) -> String {
         })
         .collect();
     let which = match found.len() {
-        all if all == of => plural(of as u64, "run"),
-        some => format!("{some} of {}", plural(of as u64, "run")),
+        all if all == of => plural(of as u64, "stored run"),
+        some => format!("{some} of {}", plural(of as u64, "stored run")),
     };
     format!("{which}: {}", counts.join(", "))
 }
@@ -144,6 +144,7 @@ fn entry(entry: &Entry) -> ListEntry {
         about: entry.about.clone(),
         read_modes: entry.read_modes.clone(),
         verdict: entry.verdict,
+        system_error: entry.system_error,
         reason: entry.reason.clone(),
         signatures: if is_run {
             entry.signatures.clone()
@@ -171,6 +172,7 @@ fn readable(compact: &str) -> String {
             part(11..13),
             part(13..15)
         ),
+        8 => format!("{}-{}-{}", part(0..4), part(4..6), part(6..8)),
         _ => compact.to_owned(),
     }
 }

@@ -205,6 +205,7 @@ fn failures(last: &str) -> Vec<Failure> {
         kept: Kept::Page(
             "../2026-02-02/runs/0123456789abcdef/nightly/20260202T030000Z-17/report.html".into(),
         ),
+        anchor: Some("counterexample-2".into()),
     };
     let mut all = vec![
         failure("raft", "lease", FailureState::New, 2),

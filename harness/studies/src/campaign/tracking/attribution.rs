@@ -240,10 +240,7 @@ fn add_doubts(bug: &mut Bug, seen: &Observation<'_>, night: &str) {
         doubts.push("its reproducer passed".to_owned());
     }
     if bug.lacks_faults(found) {
-        let faults = Vec::from_iter(bug.faults.iter().map(String::as_str)).join(", ");
-        doubts.push(format!(
-            "it occurred without the faults that it needed ({faults})"
-        ));
+        doubts.push("it occurred without the faults of its earlier runs".to_owned());
     }
     if !doubts.is_empty() && !found.symptom.is_specific() {
         night.clone_into(&mut bug.changed);

@@ -14,8 +14,10 @@ use splitbrain_reports::results::Claim;
 use splitbrain_reports::results::{ClaimVerdict, RunResults, SystemError};
 
 use crate::blame::is_of_updates;
+use crate::bugs::Symptom;
 use crate::campaign::planning::plan::sha256;
 use crate::campaign::storage::record::UnitFinding;
+use crate::output;
 use crate::workload::ops::OWN_RULE;
 
 /// Hex digits in a signature ID.
@@ -74,6 +76,23 @@ impl Signature {
     #[must_use]
     pub(crate) fn is_of_updates(&self) -> bool {
         self.read_mode == UPDATES
+    }
+
+    /// What failed, in words.
+    pub(crate) fn headline(&self) -> String {
+        if self.is_of_updates() {
+            return Symptom::Updates.to_string();
+        }
+        let anomaly = self.anomaly.trim_start_matches(UNCONFIRMED);
+        let headline = output::headline(
+            &self.read_mode,
+            &self.model,
+            Some(anomaly).filter(|it| *it != UNNAMED),
+        );
+        match self.is_unconfirmed() {
+            true => format!("unconfirmed: {headline}"),
+            false => headline,
+        }
     }
 
     /// Whether it represents a warning, which is not a failure.
@@ -145,20 +164,9 @@ impl Ord for Signature {
 
 impl fmt::Display for Signature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            subject,
-            read_mode,
-            model,
-            anomaly,
-            ..
-        } = self;
         match self.is_warning() {
-            true => write!(f, "{subject} warning: {anomaly}"),
-            false => write!(
-                f,
-                "{subject}: {}",
-                crate::output::headline(read_mode, model, Some(anomaly))
-            ),
+            true => write!(f, "{} warning: {}", self.subject, self.anomaly),
+            false => write!(f, "{}: {}", self.subject, self.headline()),
         }
     }
 }
@@ -233,6 +241,23 @@ mod tests {
     use splitbrain_reports::results::{Counterexample, CounterexampleOp, LatencyMs, StalenessFigures};
 
     use super::*;
+
+    #[test]
+    fn a_headline_has_no_placeholder() {
+        let headline = |mode, model, anomaly| Signature::new("raft", mode, model, anomaly).headline();
+        assert_eq!(
+            headline(UPDATES, "linearizable", WRONG_ANSWER),
+            "updates are lost or get wrong responses"
+        );
+        assert_eq!(
+            headline("lease", "linearizable", UNNAMED),
+            "lease is not linearizable"
+        );
+        assert_eq!(
+            headline("read", OWN_RULE, "unconfirmed violation-orders"),
+            "unconfirmed: the history violates the workload's invariant"
+        );
+    }
 
     /// A violated claim whose last operation exposes the violation.
     fn violated_claim(read_mode: &str, anomaly: &str, culprit: &str) -> Claim {

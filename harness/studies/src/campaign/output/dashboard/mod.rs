@@ -74,8 +74,8 @@ pub struct Summary {
 pub struct ListedBug {
     /// Its ID.
     pub id: String,
-    /// The nightly runs that showed it first and last.
-    pub nights: [String; 2],
+    /// The nightly runs that showed it.
+    pub nights: BTreeSet<String>,
     /// The directory of its example, relative to the page.
     pub run: Option<PathBuf>,
 }
@@ -94,6 +94,12 @@ impl Summary {
     /// The summary in a file, if that exists and is valid.
     fn read(path: &Path) -> Option<Self> {
         serde_json::from_str(&fs::read_to_string(path).ok()?).ok()
+    }
+
+    /// The verdict of one of its nightly runs, and the reason.
+    pub(crate) fn verdict_of(&self, night: &str) -> Option<(RunVerdict, String)> {
+        let latest = || (night == self.night).then(|| (self.verdict, self.reason.clone()));
+        self.verdicts.get(night).cloned().or_else(latest)
     }
 
     /// Whether the page shows this database, or a directory of one of its `campaigns`.
@@ -124,7 +130,6 @@ pub fn of_folder(directory: &CampaignDirectory, partition: Partition) -> Result<
     let command = "splitbrain campaign status .".to_owned();
     let contents = Contents {
         report: &report,
-
         nights: &[night],
         failures: &failures,
         places: &places,
@@ -207,7 +212,6 @@ impl Dashboards {
             let contents = Contents {
                 failures: report.findings.sightings.as_deref().unwrap_or_default(),
                 report: &report,
-
                 nights: &nights,
                 places: &places,
                 fail_on: self.fail_on,
@@ -254,7 +258,6 @@ fn shapes(sighting: &Sighting) -> Vec<shown::Shape> {
 /// The data of a page.
 struct Contents<'a> {
     report: &'a Report,
-
     nights: &'a [Night],
     failures: &'a [Sighting],
     places: &'a Places,
@@ -347,11 +350,18 @@ impl Contents<'_> {
         for (night, of_bugs) in nights.iter_mut().zip(&self.report.bug_verdicts) {
             night.verdict = night.verdict.max(*of_bugs);
         }
-        // The search of the runs finds a bug by its ID.
+        // The gate also has doubts that belong to no unit and no bug.
+        if let Some(latest) = nights.last_mut().filter(|_| self.report.unfinished.is_none()) {
+            latest.verdict = latest.verdict.max(self.report.verdict());
+        }
+        // The search of the runs finds a bug by its ID. Which run of a unit showed which of several bugs is not recorded.
         for unit in nights.last_mut().into_iter().flat_map(|night| &mut night.units) {
             let bugs = self.report.bugs.iter().filter(|bug| bug.units.contains(&unit.id));
             let ids = Vec::from_iter(bugs.map(|bug| bug.id.clone()));
-            let failed = unit.runs.iter_mut().filter(|run| run.state == unit.state);
+            let failed = unit
+                .runs
+                .iter_mut()
+                .filter(|run| ids.len() == 1 && run.state == unit.state);
             failed.for_each(|run| run.failures.extend_from_slice(&ids));
             unit.failures.extend(ids);
         }
@@ -387,11 +397,7 @@ impl Contents<'_> {
                 subject: signature.subject.clone(),
                 planted: sighting.planted,
                 read_mode: signature.read_mode.clone(),
-                headline: crate::output::headline(
-                    &signature.read_mode,
-                    &signature.model,
-                    Some(&signature.anomaly),
-                ),
+                headline: signature.headline(),
                 shapes: shapes(sighting),
                 state: self.state(sighting.state),
                 first_seen: sighting.first_seen.clone(),
@@ -400,6 +406,7 @@ impl Contents<'_> {
                 tonight: sighting.tonight.len() as u64,
                 per_hundred_runs: sighting.per_hundred_runs,
                 command,
+                anchor: self.places.anchor(&kept, signature),
                 kept,
             }
         };
@@ -441,7 +448,12 @@ impl Contents<'_> {
             let worst = records
                 .max_by_key(|it| it.verdict)
                 .filter(|it| it.verdict > RunVerdict::Pass);
-            let reason = worst.map(|it| crate::output::shortened(&it.reason));
+            let of_latest =
+                (shown.name == header.night && shown.verdict > RunVerdict::Pass).then_some(&campaign.reason);
+            let reason = worst
+                .map(|it| &it.reason)
+                .or(of_latest)
+                .map(|it| crate::output::shortened(it));
             (shown.name.clone(), (shown.verdict, reason.unwrap_or_default()))
         };
         Summary {
@@ -463,7 +475,7 @@ impl Contents<'_> {
             bugs: Vec::from_iter(self.report.bugs.iter().map(|bug| {
                 ListedBug {
                     id: bug.id.clone(),
-                    nights: [bug.first_seen.clone(), bug.last_seen.clone()],
+                    nights: self.report.bug_dates.get(&bug.id).cloned().unwrap_or_default(),
                     run: bug
                         .run
                         .as_ref()

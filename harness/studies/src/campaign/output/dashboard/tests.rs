@@ -67,6 +67,9 @@ fn the_gate_and_the_new_bugs_come_first() {
         (RunVerdict::Violation, "2026-01-03")
     );
     assert!(summary.signatures.contains(&"raft-new".to_owned()), "{summary:?}");
+    assert_eq!(summary.verdicts[&summary.night].0, summary.verdict);
+    let dates = Vec::from_iter(summary.bugs.iter().flat_map(|bug| &bug.nights));
+    assert_eq!(dates, ["2026-01-01", "2026-01-02", "2026-01-03"]);
 }
 
 #[test]

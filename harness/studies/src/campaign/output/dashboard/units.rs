@@ -6,11 +6,13 @@ use std::path::{Component, Path, PathBuf};
 use splitbrain_reports::campaign::{self as shown, Kept, State};
 use splitbrain_reports::results::{ClaimVerdict, JOINT, RunVerdict};
 
+use crate::bugs::stored_results;
 use crate::campaign::output::report::Activity;
 use crate::campaign::planning::plan::Unit;
 use crate::campaign::storage::record::Record;
 use crate::campaign::storage::results::Night;
 use crate::campaign::tracking::TargetNames;
+use crate::campaign::tracking::signature::Signature;
 use crate::trials::RunSummary;
 
 /// The directories that may contain the runs of each campaign run, relative to the dashboard's directory.
@@ -54,6 +56,16 @@ impl Places {
                     .then_some((path, Kept::Smaller))
             }
         })
+    }
+
+    /// The place of a finding in the report of a retained run.
+    pub(super) fn anchor(&self, kept: &Kept, signature: &Signature) -> Option<String> {
+        let Kept::Page(report) = kept else { return None };
+        let results = stored_results(self.page.join(report).parent()?)?;
+        let mut findings = results.assessment.findings.iter();
+        let finding =
+            findings.find(|it| (&it.subject, &it.rule) == (&signature.read_mode, &signature.model))?;
+        results.anchor_of(&finding.summary)
     }
 
     /// The command that reproduces a run, and which of its files were retained.

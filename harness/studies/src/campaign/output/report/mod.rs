@@ -42,6 +42,8 @@ pub struct Report {
     pub(crate) unfinished: Option<String>,
     /// The verdict that the bugs alone give each nightly run, the oldest first.
     pub(crate) bug_verdicts: Vec<RunVerdict>,
+    /// The nightly runs that showed each bug, by its ID.
+    pub(crate) bug_dates: BTreeMap<String, BTreeSet<String>>,
     /// The unconfirmed findings of runs that are not units.
     pub(crate) unconfirmed: Vec<String>,
     /// The units that a shard should have run, and did not even skip for lack of time.
@@ -84,6 +86,7 @@ impl From<Findings> for Report {
             bugs: Vec::new(),
             unfinished: None,
             bug_verdicts: Vec::new(),
+            bug_dates: BTreeMap::new(),
             unconfirmed: Vec::new(),
             lost_units: 0,
             lost_optional_units: 0,
@@ -165,6 +168,7 @@ impl Report {
         let header = &findings.night.plan.header;
         let (mut ledger, mut events, mut directories) = (Ledger::default(), Vec::new(), Directories::new());
         let (mut bug_verdicts, mut activity) = (Vec::new(), Activity::default());
+        let mut bug_dates = BTreeMap::<_, BTreeSet<_>>::new();
         for night in nights.iter().filter(|it| it.plan.header.night <= header.night) {
             let name = &night.plan.header.night;
             events = file.events(&header.campaign, name)?;
@@ -175,6 +179,9 @@ impl Report {
                 false => RunVerdict::Pass,
             };
             bug_verdicts.push(ledger.bugs.iter().map(verdict).max().unwrap_or(RunVerdict::Pass));
+            for bug in ledger.bugs.iter().filter(|bug| bug.tonight.is_present()) {
+                bug_dates.entry(bug.id.clone()).or_default().insert(name.clone());
+            }
             let paths = file.folders(&header.campaign, name)?;
             let paths = Vec::from_iter(paths.iter().map(|it| here.join(it)));
             activity.add(&night.plan, &events, &paths);
@@ -183,7 +190,7 @@ impl Report {
         findings.folders = directories.get(&header.night).cloned().unwrap_or_default();
         let mut report = Self::from(findings);
         report.unfinished = file.unfinished().filter(|_| selection.night.is_none());
-        (report.bug_verdicts, report.activity) = (bug_verdicts, activity);
+        (report.bug_verdicts, report.bug_dates, report.activity) = (bug_verdicts, bug_dates, activity);
         report.add_bugs((&ledger, &events), &directories, known, selection.baseline);
         Ok(report)
     }

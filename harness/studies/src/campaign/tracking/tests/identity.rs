@@ -294,7 +294,7 @@ fn a_known_issue_does_not_cover_its_symptom_without_the_faults_that_it_needs() {
         story
             .report(&issue)
             .text(200)
-            .contains("without the faults that it needed")
+            .contains("without the faults of its earlier runs")
     );
     story.on("bad").fail(0, &Symptom::Updates, "kill");
     assert_eq!(with_known_issue(&story, &issue), Exit::Violation);
