@@ -7,7 +7,6 @@ use super::overall::Mode;
 use super::results::Comparison;
 use super::scenarios::{Cell, Outcome};
 use crate::counterexample::{self, Shows};
-use crate::page::href;
 use crate::report::TimeRange;
 use crate::results::Counterexample;
 
@@ -81,10 +80,7 @@ impl<'a> CellView<'a> {
             drawing: counterexample::draw(&example.ops, span, shows)
                 .unwrap_or_default()
                 .0,
-            run: example
-                .report
-                .as_deref()
-                .map(|it| format!("{}#{}", href(it), counterexample::selection(&example.ops))),
+            run: example.href(),
         });
         Self {
             cell,

@@ -7,12 +7,12 @@ use super::cap::Cap;
 
 use super::matrix::model_held;
 use super::overall::modes;
-use super::results::{Availability, Comparison, Example, Row, Run, Setting, Slots, Updates};
+use super::results::{Availability, Comparison, Example, Row, Run, SLOTS_MIN, Setting, Slots, Updates};
 use super::summary::Summary;
 use crate::assets;
 use crate::counterexample::{self, Shows};
 use crate::format::{count, duration_ms, plural, quantity};
-use crate::page::{Badge, Fact, PlotView, claim_badge, href, latency, verdict_badge};
+use crate::page::{Badge, Fact, PlotView, basis_of_rate, claim_badge, href, latency, verdict_badge};
 use crate::plots::{comparison_plots, isolation_plots};
 use crate::report::TimeRange;
 use crate::results::{ClaimVerdict, RunVerdict};
@@ -228,14 +228,8 @@ impl<'a> RowView<'a> {
         !self.row.promise.is_empty() && self.row.promise != self.row.claim
     }
 
-    /// The stale reads and all reads. Unlike the rate, both include the final reads.
     fn of_reads(&self) -> String {
-        let staleness = &self.row.staleness;
-        format!(
-            "{} of {} with final reads",
-            count(staleness.stale_reads),
-            count(staleness.reads)
-        )
+        basis_of_rate(&self.row.staleness)
     }
 }
 
@@ -250,6 +244,10 @@ fn shares(availability: &Availability) -> [Share; 2] {
         text: percent(slots),
         of: match slots.total {
             0 => "no such node in any partition".into(),
+            total @ ..SLOTS_MIN => format!(
+                "of only {}, which is not enough data",
+                plural(total, "slot", "slots")
+            ),
             total => format!("of {} slots", count(total)),
         },
     })
@@ -293,10 +291,7 @@ impl<'a> ExampleView<'a> {
             glyph: shows.glyph(),
             example,
             drawing,
-            href: example
-                .report
-                .as_deref()
-                .map(|it| format!("{}#{}", href(it), counterexample::selection(&example.ops))),
+            href: example.href(),
         }
     }
 }

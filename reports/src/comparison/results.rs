@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::scenarios::Scenario;
 use crate::assessment::Assessment;
+use crate::counterexample::selection;
 use crate::format::plural;
 use crate::migrate;
+use crate::page::href_at;
 use crate::results::{ClaimVerdict, Counterexample, JOINT, LatencyMs, RunVerdict, StalenessFigures};
 
 /// The length of a slot of availability, milliseconds. Far longer than an op takes, far shorter than a fault.
@@ -297,6 +299,13 @@ pub struct Example {
     pub report: Option<String>,
     /// The ops.
     pub ops: Counterexample,
+}
+
+impl Example {
+    /// The link that selects its operations in the report of its run.
+    pub(super) fn href(&self) -> Option<String> {
+        Some(href_at(self.report.as_deref()?, Some(&selection(&self.ops))))
+    }
 }
 
 /// One run of the comparison.

@@ -54,11 +54,17 @@ pub(super) fn plot(data: &PlotData<'_>) -> Plot {
         .results
         .load_end_ns
         .map_or(windows.count, |end_ns| windows.of(end_ns).max(1));
-    let highest = counts
-        .iter()
-        .flat_map(|series| (0..of_load).map(move |at| rate(series, at)))
-        .fold(1.0, f64::max);
-    let axis = Axis::linear(highest, "/s");
+    let highest = |windows: usize| {
+        let rates = counts
+            .iter()
+            .flat_map(|series| (0..windows).map(move |at| rate(series, at)));
+        rates.fold(1.0, f64::max)
+    };
+    let axis = Axis::linear(highest(of_load), "/s");
+    let excess = match highest(windows.count) > highest(of_load) {
+        true => " The final reads may exceed the scale.",
+        false => "",
+    };
     let (gaps, precision) = (outages(data, ops.iter()), data.report.precision());
     let mut legend: Vec<Entry> = SERIES
         .iter()
@@ -86,7 +92,7 @@ pub(super) fn plot(data: &PlotData<'_>) -> Plot {
         draw_gaps(chart, &gaps, axis.high)
     });
     let caption = format!(
-        "Ops per second by completion time, in intervals of {}. The final reads may exceed the scale. The marks at the bottom show the {precision} \
+        "Ops per second by completion time, in intervals of {}.{excess} The marks at the bottom show the {precision} \
          intervals in which no client had an ok op: {}.",
         format::duration_ms(windows.length_ms()),
         summary(&gaps)

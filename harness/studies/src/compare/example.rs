@@ -6,6 +6,7 @@ use std::time::Duration;
 use splitbrain_check::counterexample::outcome_name;
 use splitbrain_check::{Input, Registers, check};
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::counterexample::duration;
 use splitbrain_checker::history::{Action, History, Key, Op, Outcome, Value, VersionScope};
 use splitbrain_checker::staleness::{ReadStaleness, Staleness};
 use splitbrain_reports::results::ClaimVerdict;
@@ -13,8 +14,6 @@ use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
 use crate::check::run_options;
 use crate::units::Span;
-
-const NS_PER_MS: f64 = 1e6;
 
 /// A proof has at most four operations, so its check never takes this long.
 const PROOF_TIME_LIMIT: Span = Span(Duration::from_secs(60));
@@ -161,11 +160,11 @@ impl<'a> Found<'a> {
             n => format!("{n} versions"),
         };
         format!(
-            "process {} read {} from key {key}, although {:.1} ms before process {by} had {done} the newer value {newer} \
+            "process {} read {} from key {key}, although {} earlier, process {by} had {done} the newer value {newer} \
              (at least {versions} behind)",
             read.process,
             value(read.observed.flatten()),
-            worst.behind_ns as f64 / NS_PER_MS
+            duration(worst.behind_ns)
         )
     }
 }
@@ -243,7 +242,7 @@ mod tests {
         assert!(example.ops[3].culprit);
         assert_eq!(
             example.reason,
-            "process 4 read 10 from key 3, although 25.0 ms before process 2 had seen the newer value 11 (at least 1 \
+            "process 4 read 10 from key 3, although 25 ms earlier, process 2 had seen the newer value 11 (at least 1 \
              version behind)"
         );
     }
