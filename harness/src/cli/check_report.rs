@@ -11,6 +11,7 @@ use splitbrain_isolation::Level;
 use splitbrain_reports::assessment::Assessment;
 use splitbrain_reports::results::{ClaimVerdict, Counterexample};
 
+use super::check_claim::OWN_CLAIMS;
 use super::check_modes::NAMELESS;
 use super::witness::About;
 
@@ -96,6 +97,24 @@ impl FileReport {
             false => self.consistency,
         }
     }
+
+    /// The same in words.
+    pub(super) fn claim_in_words(&self) -> &'static str {
+        match self.held_to() {
+            OWN_RULE => "its own invariant",
+            OWN_CLAIMS => "the claims of its read modes",
+            model => model,
+        }
+    }
+
+    /// Its counterexample, with the model that [`Self::held_to`] names.
+    pub(super) fn shown_counterexample(&self) -> Option<Counterexample> {
+        let mut example = self.counterexample.clone()?;
+        if example.model == self.consistency {
+            self.held_to().clone_into(&mut example.model);
+        }
+        Some(example)
+    }
 }
 
 pub(super) fn json(report: &FileReport) -> String {
@@ -114,7 +133,7 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
         ..
     } = report;
     let what = match report.held_to() {
-        OWN_RULE => format!("{model} by its own invariant"),
+        OWN_RULE | OWN_CLAIMS => format!("{model} by {}", report.claim_in_words()),
         held_to => format!("{held_to} {model}"),
     };
     let mut text = format!(
@@ -122,13 +141,9 @@ pub(super) fn prose(report: &FileReport, explain: bool) -> String {
         output::claim_badge(*verdict),
         output::plural(*ops as u64, "op")
     );
-    match &report.counterexample {
+    match report.shown_counterexample() {
         Some(example) => {
             text.push('\n');
-            let mut example = example.clone();
-            if example.model == report.consistency {
-                report.held_to().clone_into(&mut example.model);
-            }
             text.push_str(&output::counterexample(&example, output::width()));
             text.push('\n');
             if let Some(explanation) = report.explanation.as_ref().filter(|_| explain) {

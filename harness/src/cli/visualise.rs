@@ -79,7 +79,7 @@ pub(super) fn write(
                 orders_note = "Linearizations are not shown for transactions on sets or counters, with versions, or on registers beside lists.";
             }
         }
-    } else {
+    } else if model.built_in().is_some() {
         orders_note = "Linearizations are shown only when a history is checked for `linearizable`.";
     }
     let (mut ops, is_timed) = match &read.content {
@@ -100,14 +100,14 @@ pub(super) fn write(
         version: env!("CARGO_PKG_VERSION"),
         format: report.format,
         model: report.model,
-        consistency: report.held_to(),
+        consistency: report.claim_in_words(),
         read_mode: report.read_mode.as_deref(),
         verdict: report.verdict,
         reason: &report.reason,
         warnings: &warnings,
         parse_ms: report.parse_ms,
         check_ms: report.check_ms,
-        counterexample: report.counterexample.as_ref(),
+        counterexample: report.shown_counterexample().as_ref(),
         certainty: &explanation.map_or(String::new(), Explanation::certainty),
         cycle: &Vec::from_iter(
             explanation

@@ -21,7 +21,7 @@ fn reported(name: &str) -> Workspace {
 fn a_stored_run_is_checked_against_its_claims_or_another_model() {
     let workspace = reported("set");
     for (options, code, text) in [
-        ("", 0, "own-claims"),
+        ("", 0, "by the claims of its read modes"),
         ("--read-mode log", 0, "for reads by log"),
         ("--read-mode lok", 2, "did you mean `log`"),
         ("--consistency eventual", 0, "eventual"),

@@ -137,11 +137,7 @@ fn facts(report: &CheckReport<'_>) -> Vec<Fact> {
             report.format.to_owned(),
             format!("read in {}", duration_ms(report.parse_ms)),
         ),
-        fact(
-            "Checked in",
-            duration_ms(report.check_ms),
-            format!("against {}", report.consistency),
-        ),
+        fact("Checked in", duration_ms(report.check_ms), String::new()),
     ]
 }
 

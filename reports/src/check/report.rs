@@ -14,7 +14,7 @@ pub struct CheckReport<'a> {
     pub format: &'a str,
     /// The data model.
     pub model: &'a str,
-    /// The consistency model that it was checked against.
+    /// What it was checked against, in words.
     pub consistency: &'a str,
     /// The read mode that the verdict is about, where there are several.
     pub read_mode: Option<&'a str>,
