@@ -102,10 +102,11 @@ fn description(argument: &Arg) -> String {
 }
 
 fn paragraphs(text: &str) -> String {
-    let wrapped = text
-        .split("\n\n")
-        .map(|text| crate::output::wrap(text, COLUMNS) + "\n\n");
-    wrapped.collect()
+    let paragraph = |text: &str| match text.strip_prefix("Examples:") {
+        Some(commands) => format!("```sh{}\n```\n\n", commands.replace("\n  ", "\n")),
+        None => crate::output::wrap(text, COLUMNS) + "\n\n",
+    };
+    text.split("\n\n").map(paragraph).collect()
 }
 
 fn table(heading: &str, rows: &[(String, String)]) -> String {
