@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use splitbrain_nemesis::node::Node;
+use splitbrain_nemesis::node::names;
 use splitbrain_reports::store;
 use splitbrain_runner::config::schedule_file;
 use splitbrain_workloads::units::Span;
@@ -107,7 +107,8 @@ fn released_flags_exist_and_stored_files_open() {
     for release in releases() {
         assert_flags_exist(&release.read("flags.txt"));
         assert_store_opens(&release);
-        let schedule = release.path(&(only(&release, "store/clean") + "/schedule.toml"));
+        let clean = only(&release, "store/clean");
+        let schedule = release.path(&format!("{clean}/schedule.toml"));
         let schedule = schedule_file::read(
             &schedule,
             (3, 1),
@@ -116,8 +117,10 @@ fn released_flags_exist_and_stored_files_open() {
             &Registry::default().fault_kinds(),
         )
         .unwrap();
-        let faults = Vec::from_iter(schedule.events.iter().map(|it| (it.nodes.clone(), it.seed)));
-        assert_eq!(faults, [(vec![Node(3)], 15_050_028_188_156_646_032)]);
+        let results: Value = release.read(&format!("{clean}/results.json")).parse().unwrap();
+        let leader = results["faults"][0]["nodes"][0].as_str().unwrap().to_owned();
+        let faults = Vec::from_iter(schedule.events.iter().map(|it| (names(&it.nodes), it.seed)));
+        assert_eq!(faults, [(leader, 15_050_028_188_156_646_032)]);
         for (name, code) in [
             ("workload-set", 0),
             ("workload-lock", 0),
