@@ -89,8 +89,12 @@ pub fn find<M: Requests>(
         ops,
         culprit: &ops[culprit as usize],
     };
-    let overlaps = |at: &u32| ops[*at as usize].end_ns >= Some(finder.culprit.start_ns);
-    let began = order.iter().position(overlaps).unwrap_or(order.len());
+    let precedes = |at: &u32| {
+        ops[*at as usize]
+            .end_ns
+            .is_some_and(|end_ns| end_ns < finder.culprit.start_ns)
+    };
+    let began = order.iter().rposition(precedes).map_or(0, |at| at + 1);
     let length = (order.len() - began).clamp(WINDOW_MAX, OVERLAPPING_MAX);
     let offset = order.len().saturating_sub(length + CONCURRENT_MAX);
     let (path, order) = (finder.path(order, offset, last)?, &order[offset..]);
