@@ -323,11 +323,13 @@ impl<'f> LevelChecker<'f> {
         if is_open {
             return Err(self.limits.reached().unwrap_or(LimitExceeded::Work));
         }
-        // The guesses follow the history, so their cycle is the one that probably happened.
+        // The guesses follow the history, so their cycle probably happened. Finding it must not use up the work of the search.
+        let work = self.work.get();
         let likeliest = self
             .settle(facts, &mut pairs, level)
             .ok()
             .filter(|it| !it.is_empty());
+        self.work.set(work);
         Ok(Found::Violated(likeliest.or(violated).unwrap_or(against)))
     }
 
