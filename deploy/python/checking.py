@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import html
 import os
 import selectors
 import shlex
@@ -34,7 +35,8 @@ class Report:
 
     verdict: Verdict
     text: str
-    _input: tuple[str, object, Mapping[str, object]] = field(repr=False)
+    # What `splitbrain check` needs to write the page, if the verdict is its own.
+    _input: tuple[str, object, Mapping[str, object]] | None = field(default=None, repr=False)
 
     def __str__(self) -> str:
         return self.text
@@ -47,6 +49,10 @@ class Report:
 
     def write_html(self, path: str | os.PathLike[str]) -> None:
         """Writes a self-contained page with the history and its counterexample."""
+        if self._input is None:
+            page = f'<!doctype html><meta charset="utf-8"><title>{self.verdict}</title><p>{html.escape(self.text)}</p>\n'
+            Path(path).write_text(page, encoding="utf-8")
+            return
         events, model, options = self._input
         check_events(events, model, {**options, "html": os.fspath(path)})
 
@@ -55,7 +61,7 @@ def check_events(events: str, model: object, options: Mapping[str, object]) -> R
     """Checks the JSON lines of a history."""
     __tracebackhide__ = True
     if not events:
-        return Report("unknown", "unknown: no operation was recorded, so nothing was checked", (events, model, options))
+        return Report("unknown", "unknown: no operation was recorded, so nothing was checked")
     ours, theirs = socket.socketpair()
     with ours, theirs, tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile() as output:
         relay = shlex.join([sys.executable, "-I", "-S", "-c", _RELAY, str(theirs.fileno())])

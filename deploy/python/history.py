@@ -10,7 +10,7 @@ import time
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from splitbrain import Rejected
@@ -86,7 +86,7 @@ class Recorder:
             events = "".join(self._events)
         report = check_events(events, model, options)
         if report.verdict == "valid" and self._gap is not None:
-            return replace(report, verdict="unknown", text=f"unknown: {self._gap}")
+            return Report("unknown", f"unknown: {self._gap}")
         return report
 
     def _append(self, process: int, kind: str, f: str, value: str, idle: object = None) -> None:

@@ -53,12 +53,15 @@ def test_tasks_share_a_recorder():
 @pytest.mark.parametrize(
     ("error", "verdict"), [(TimeoutError, "valid"), (splitbrain.Rejected, "invalid"), (KeyError, "unknown")]
 )
-def test_the_type_of_an_exception_decides_its_outcome(error, verdict):
+def test_the_type_of_an_exception_decides_its_outcome(error, verdict, tmp_path):
     recorder = splitbrain.Recorder()
     with pytest.raises(error), recorder.begin("add", 3):
         raise error
     recorder.record("get", None, lambda: 3)
-    assert recorder.check(Counter()).verdict == verdict
+    report = recorder.check(Counter())
+    assert report.verdict == verdict
+    report.write_html(tmp_path / "report.html")
+    assert ("KeyError" in (tmp_path / "report.html").read_text()) == (error is KeyError)
 
 
 def test_a_model_that_raises_gives_no_verdict():
