@@ -54,7 +54,12 @@ impl RunResults {
 
     /// Whether the page has evidence to list. What prevents a pass is listed as a gap.
     pub(crate) fn has_evidence(&self) -> bool {
-        self.evidence.iter().any(|it| !it.prevents_pass())
+        self.evidence.iter().any(|it| !it.prevents_pass()) || self.failovers_in_words().is_some()
+    }
+
+    /// Whether the page lists anything as not tested.
+    pub(crate) fn has_untested(&self) -> bool {
+        !(self.untested.is_empty() && self.assessment.gaps.is_empty() && self.assessment.limits.is_empty())
     }
 
     /// Whether the verdict's reason or a finding has this text.

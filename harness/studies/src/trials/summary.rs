@@ -21,7 +21,7 @@ pub(crate) struct RunSummary {
     pub(crate) workload: String,
     pub(crate) nodes: u64,
     pub(crate) read_modes: Vec<String>,
-    /// The types of fault that took effect. Of a failed run, all that were injected, because any may be the cause.
+    /// The types of fault that took effect. After a finding, all that were injected, because any may be the cause.
     pub(crate) faults: BTreeSet<String>,
     pub(crate) check_ms: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -33,7 +33,7 @@ pub(crate) struct RunSummary {
 
 impl RunSummary {
     pub(crate) fn new(test: &str, plan: &Plan, results: &RunResults) -> Self {
-        let has_failed = results.verdict > RunVerdict::Unknown;
+        let has_failed = !results.assessment.findings.is_empty();
         let effective = results.faults.iter().filter(|it| it.took_effect() || has_failed);
         Self {
             test: test.to_owned(),
