@@ -305,7 +305,7 @@ pub(crate) fn latency(ms: f64, ops: u64) -> String {
 struct ClaimRow<'a> {
     claim: &'a Claim,
     badge: Badge,
-    strongest: &'a str,
+    strongest: String,
     /// Whether the read mode's promise adds to the name of the claim. A workload's invariant has nothing to do with it.
     has_promise: bool,
     reads: String,
@@ -354,11 +354,7 @@ impl<'a> ClaimRow<'a> {
                 && claim.promise != claim.claim
                 && claim.claim != splitbrain_check::OWN_RULE,
             badge: claim_badge(claim.verdict),
-            strongest: match (&claim.strongest_model, claim.verdict) {
-                (Some(model), _) => model,
-                (None, ClaimVerdict::Unknown) => "unknown",
-                (None, _) => "none known",
-            },
+            strongest: claim.strongest_held(),
             reads: count(staleness.reads),
             stale: count(staleness.stale_reads),
             per_million: quantity(staleness.stale_per_million),

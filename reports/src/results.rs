@@ -134,6 +134,9 @@ pub struct Claim {
     /// Whether the verdict is unknown only because too few operations were checked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_operations: bool,
+    /// Whether a model that was not decided within the limits may be stronger than [`Self::strongest_model`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_undecided_models: bool,
     /// The anomaly, if the claim is violated, as `check` names it: `stale-read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
@@ -205,6 +208,19 @@ pub struct FaultRecord {
     /// The threads that a stall stopped, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalls: Vec<crate::stall::Stall>,
+}
+
+impl Claim {
+    /// The strongest model that held, in words.
+    #[must_use]
+    pub fn strongest_held(&self) -> String {
+        match (&self.strongest_model, self.verdict) {
+            (Some(model), _) if self.has_undecided_models => format!("at least {model}"),
+            (Some(model), _) => model.clone(),
+            (None, ClaimVerdict::Unknown) => "not known".to_owned(),
+            (None, _) => "none known".to_owned(),
+        }
+    }
 }
 
 impl FaultRecord {

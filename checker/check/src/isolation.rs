@@ -51,9 +51,6 @@ pub fn strongest_held(calls: &Calls, model: BuiltIn, limits: &Options) -> (Optio
     (strongest(&report.strongest_held()), is_complete)
 }
 
-/// Ends the reason of a violated claim for which some levels were not decided.
-pub const SEARCH_CUT_SHORT: &str = " (some weaker levels were not decided, and may have held)";
-
 /// The names of those of these levels that no other implies.
 pub fn strongest(held: &[Level]) -> Option<String> {
     let names: Vec<&str> = Level::strongest(held).into_iter().map(Level::name).collect();

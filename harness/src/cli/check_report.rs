@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use splitbrain_check::Left;
 use splitbrain_check::explanation::Explanation;
-use splitbrain_check::isolation::{IsolationReport, SEARCH_CUT_SHORT, has_transactions};
+use splitbrain_check::isolation::{IsolationReport, has_transactions};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_isolation::Level;
 use splitbrain_reports::assessment::Assessment;
@@ -231,7 +231,11 @@ fn levels(report: &IsolationReport, explain: bool, width: usize) -> String {
             names.join(", ")
         ));
     }
-    text.extend(report.incomplete.then_some(SEARCH_CUT_SHORT));
+    text.extend(
+        report
+            .incomplete
+            .then_some(" (some weaker levels were not decided, and may have held)"),
+    );
     let mut text = output::paragraph(&text, 2, width);
     for anomaly in report.anomalies.iter().filter(|_| explain) {
         text.push_str(&output::paragraph(&anomaly.in_words, 4, width));

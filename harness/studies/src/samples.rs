@@ -42,6 +42,7 @@ pub(crate) fn run(findings: &[Finding]) -> RunResults {
         claim: finding.rule.clone(),
         claim_overridden: false,
         lacks_operations: false,
+        has_undecided_models: false,
         rules: Vec::new(),
         promise: String::new(),
         verdict: ClaimVerdict::Invalid,

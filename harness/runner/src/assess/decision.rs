@@ -122,6 +122,7 @@ mod tests {
             claim: "linearizable".into(),
             claim_overridden: false,
             lacks_operations: false,
+            has_undecided_models: false,
             rules: Vec::new(),
             promise: String::new(),
             verdict,

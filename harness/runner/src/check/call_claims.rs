@@ -165,10 +165,7 @@ impl ClaimChecker for CallClaims<'_> {
                     )
                 };
                 let (held, is_complete) = self.ops.model.built_in().map_or((None, true), strongest);
-                claim.strongest_model = held;
-                claim
-                    .reason
-                    .extend((!is_complete).then_some(isolation::SEARCH_CUT_SHORT));
+                (claim.strongest_model, claim.has_undecided_models) = (held, !is_complete);
             }
             ClaimVerdict::Unknown if has_enough_reads => advise_lower_rate(claim, self.ops.model),
             ClaimVerdict::Unknown => {}

@@ -229,6 +229,7 @@ fn unknown_claim(plan: &Plan, mode: &JudgedMode, reason: String) -> Claim {
         claim: mode.claim.clone(),
         claim_overridden: mode.claim_overridden,
         lacks_operations: false,
+        has_undecided_models: false,
         rules: Vec::new(),
         promise: mode.promise.clone(),
         verdict: ClaimVerdict::Unknown,

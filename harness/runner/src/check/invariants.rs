@@ -90,6 +90,7 @@ impl Rule {
             claim: self.claim.to_owned(),
             claim_overridden: false,
             lacks_operations: false,
+            has_undecided_models: false,
             rules: Vec::new(),
             promise: self.promise.to_owned(),
             verdict: ClaimVerdict::Invalid,

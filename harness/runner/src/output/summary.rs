@@ -153,7 +153,7 @@ fn claims(claims: &[Claim], has_staleness: bool, has_latencies: bool) -> Table {
         let mut row = vec![
             format!("{} {}", claim_glyph(claim.verdict), claim.read_mode),
             format!("{}{}", claim.claim, if claim.claim_overridden { "*" } else { "" }),
-            strongest(claim),
+            claim.strongest_held(),
         ];
         if has_staleness {
             row.push(format!("{:.0}", claim.staleness.stale_per_million));
@@ -167,14 +167,6 @@ fn claims(claims: &[Claim], has_staleness: bool, has_latencies: bool) -> Table {
         table.row(row);
     }
     table
-}
-
-fn strongest(claim: &Claim) -> String {
-    match (&claim.strongest_model, claim.verdict) {
-        (Some(model), _) => model.clone(),
-        (None, ClaimVerdict::Unknown) => "not known".to_owned(),
-        (None, _) => "none known".to_owned(),
-    }
 }
 
 /// Milliseconds with their unit, in at most six columns below a day.
@@ -305,6 +297,7 @@ again   splitbrain run --seed 7
             claim: claim.into(),
             claim_overridden: false,
             lacks_operations: false,
+            has_undecided_models: false,
             promise: String::new(),
             verdict,
             reason: String::new(),

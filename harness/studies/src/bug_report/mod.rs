@@ -461,6 +461,7 @@ mod tests {
             claim: "linearizable".to_owned(),
             claim_overridden: false,
             lacks_operations: false,
+            has_undecided_models: false,
             rules: Vec::new(),
             promise: "linearizable".to_owned(),
             verdict: ClaimVerdict::Invalid,

@@ -459,6 +459,7 @@ mod tests {
                 claim: "linearizable".into(),
                 claim_overridden: false,
                 lacks_operations: false,
+                has_undecided_models: false,
                 promise: String::new(),
                 verdict,
                 reason: format!("because of {seed}"),

@@ -144,6 +144,7 @@ pub(crate) mod tests {
             claim: target.model.clone(),
             claim_overridden: false,
             lacks_operations: false,
+            has_undecided_models: false,
             rules: Vec::new(),
             promise: String::new(),
             verdict: ClaimVerdict::Invalid,

@@ -66,6 +66,7 @@ fn broken() -> Claim {
         claim: "linearizable".to_owned(),
         claim_overridden: false,
         lacks_operations: false,
+        has_undecided_models: false,
         rules: Vec::new(),
         promise: String::new(),
         verdict: ClaimVerdict::Invalid,

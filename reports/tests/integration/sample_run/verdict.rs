@@ -102,6 +102,7 @@ fn claim(history: &History, staleness: &[ReadStaleness], mode: usize) -> Claim {
         claim: claim.into(),
         claim_overridden: mode == 1,
         lacks_operations: false,
+        has_undecided_models: false,
         rules: Vec::new(),
         promise: "linearizable while a majority of the nodes can talk to each other".into(),
         verdict,

@@ -85,6 +85,7 @@ fn claims(system: &str, assertions: &[Assertion]) -> Vec<Claim> {
         claim: SATISFIED.to_owned(),
         claim_overridden: false,
         lacks_operations: false,
+        has_undecided_models: false,
         rules: Vec::new(),
         promise: "no assertion or test command fails".to_owned(),
         verdict,

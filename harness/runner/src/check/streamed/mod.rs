@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use splitbrain_check::{CheckOptions, Error, Input, Outcome, Workload, check, isolation};
+use splitbrain_check::{CheckOptions, Error, Input, Outcome, Workload, check};
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::codec::Stream;
 use splitbrain_checker::history::{Problem, ReadError};
@@ -182,10 +182,7 @@ impl ClaimChecker for Streamed<'_> {
             ClaimVerdict::Valid => claim.strongest_model = Some(claim.claim.clone()),
             ClaimVerdict::Invalid if self.ops.model.has_transactions() => {
                 let (held, is_complete) = self.strongest_levels(modes, &limits.renewed());
-                claim.strongest_model = held;
-                claim
-                    .reason
-                    .extend((!is_complete).then_some(isolation::SEARCH_CUT_SHORT));
+                (claim.strongest_model, claim.has_undecided_models) = (held, !is_complete);
             }
             ClaimVerdict::Unknown if has_enough_reads && !self.out_of_memory().contains(modes) => {
                 advise_lower_rate(claim, self.ops.model);
