@@ -140,7 +140,7 @@ impl Translator {
             for (name, rest) in steps(call).into_iter().flatten().filter_map(named) {
                 match (name, rest, has_result(call)) {
                     ("insert" | "update" | "w" | "write", [key, value, ..], _) => {
-                        written.push((key.clone(), value.clone()))
+                        written.push((key.clone(), value.clone()));
                     }
                     ("r" | "read", [key, value, ..], true) => _ = read.insert((key.clone(), value.clone())),
                     ("rp", [_, rows, ..], true) => read.extend(self.table(rows).unwrap_or_default()),
