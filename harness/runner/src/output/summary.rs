@@ -5,7 +5,7 @@ use std::path::Path;
 
 use splitbrain_nemesis::schedule::FaultSpec;
 use splitbrain_reports::event_log::Cause;
-use splitbrain_reports::results::{Claim, ClaimVerdict, EndedNode, FaultRecord, RunResults, RunVerdict};
+use splitbrain_reports::results::{Claim, EndedNode, FaultRecord, RunResults, RunVerdict};
 
 use super::plural;
 use super::wrap::{paragraph, wrap};
@@ -255,7 +255,7 @@ fn file_locations(results: &RunResults, directory: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use splitbrain_reports::results::{LatencyMs, OpCounts, StalenessFigures};
+    use splitbrain_reports::results::{ClaimVerdict, LatencyMs, OpCounts, StalenessFigures};
 
     use super::*;
 
@@ -392,6 +392,13 @@ read mode              claim                 strongest held      stale/M   worst
 ";
         let text = plain(80);
         assert!(text.starts_with(expected), "{text}");
+    }
+
+    #[test]
+    fn the_strongest_model_is_a_lower_bound_if_others_are_undecided() {
+        let mut results = results();
+        results.claims[1].has_undecided_models = true;
+        assert!(shown(&results, 120).contains("at least monotonic-per-node"));
     }
 
     #[test]
