@@ -123,12 +123,13 @@ impl<'f> LevelChecker<'f> {
         if self.limits.check(self.facts.graph_bytes()).is_err() {
             return Found::Undecided;
         }
-        Found::Violated(cycles(
-            self.facts,
-            &level_graph(self.facts, &[], level),
-            level,
-            &[],
-        ))
+        if !level.isolation.has_schedule() {
+            self.work.set(0);
+            let found = self.settle(self.facts, &mut Vec::new(), level);
+            return found.map_or(Found::Undecided, Found::Violated);
+        }
+        let graph = level_graph(self.facts, &[], level);
+        Found::Violated(cycles(self.facts, &graph, level, &[]))
     }
 
     fn by_schedule(&self, level: Level) -> Result<Found, LimitExceeded> {
