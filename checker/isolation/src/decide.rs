@@ -123,7 +123,7 @@ impl<'f> LevelChecker<'f> {
         if self.limits.check(self.facts.graph_bytes()).is_err() {
             return Found::Undecided;
         }
-        if !level.isolation.has_schedule() {
+        if self.facts.is_ordered() || !level.isolation.has_schedule() {
             self.work.set(0);
             let found = self.settle(self.facts, &mut Vec::new(), level);
             return found.map_or(Found::Undecided, Found::Violated);

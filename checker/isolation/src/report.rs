@@ -326,7 +326,7 @@ impl<'t> Levels<'t> {
                 continue;
             }
             let found = match known {
-                Some(_) if !facts.is_ordered() && !level.isolation.is_quick() => checker.known_cycles(*level),
+                Some(_) if !level.isolation.is_quick() => checker.known_cycles(*level),
                 _ => checker.decide(*level),
             };
             match found {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng, SeedableRng};
 use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::history::Outcome;
 
@@ -12,6 +14,7 @@ use crate::facts::Facts;
 use crate::graph::{Kind, Kinds};
 use crate::limits::Limits;
 use crate::observe::observe;
+use crate::report::check_traceable;
 use crate::txns::Txns;
 use crate::{Level, Options, check_level, check_levels};
 
@@ -118,5 +121,43 @@ fn reads_of_incomplete_transactions_are_ignored() {
         calls.calls[9].answer = result;
         let report = check_level(&calls, Level::STRICT, &Options::default()).unwrap();
         assert_eq!(report.verdict(Level::STRICT), Some(expected));
+    }
+}
+
+/// Serial transactions on lists, by a store that loses all of them once.
+fn with_lost_appends(seed: u64) -> Vec<Txn> {
+    const KEYS: usize = 10;
+    let (mut random, mut lists) = (ChaCha8Rng::seed_from_u64(seed), vec![Vec::new(); KEYS]);
+    let txn = |at: i64| {
+        if at == 60 {
+            lists.fill(Vec::new());
+        }
+        let count = 1 + random.next_u32() % 4;
+        let op = |step: u32| {
+            let (key, element) = (random.next_u32() as usize % KEYS, 4 * at + i64::from(step));
+            if random.next_u32() % 2 == 0 {
+                return TestOp::List(key, lists[key].clone());
+            }
+            lists[key].push(element);
+            TestOp::Append(key, element)
+        };
+        Txn {
+            process: at % 6,
+            start: 10 * at as u64,
+            end: 10 * at as u64 + 5,
+            outcome: Outcome::Ok,
+            ops: (0..count).map(op).collect(),
+        }
+    };
+    (0..200).map(txn).collect()
+}
+
+#[test]
+fn a_violated_level_is_not_searched_for_more_anomalies() {
+    for seed in 0..30 {
+        let (levels, limits) = (Vec::from_iter(Level::all()), Limits::new(&Options::default()));
+        let report = check_traceable(&calls(&with_lost_appends(seed)), &levels, &limits).unwrap();
+        assert_eq!(report.verdict(Level::STRICT), Some(ClaimVerdict::Invalid));
+        assert_eq!(limits.reached(), None, "seed {seed}");
     }
 }
