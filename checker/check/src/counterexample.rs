@@ -18,6 +18,9 @@ pub fn bad_call(read: &Imported, file: &Path, bad: &BadCall) -> Error {
     Error::Input(format!("{}{}: {bad}", file.display(), line.unwrap_or_default()))
 }
 
+/// How many operations of a counterexample decide which elements of a read are shown. One that was not shrunk has far more.
+const RELATED_MAX: usize = 100;
+
 /// A counterexample in the words of the results.
 #[must_use]
 pub(crate) fn counterexample(calls: &Calls, found: &CallsCounterexample) -> Counterexample {
@@ -28,7 +31,8 @@ pub(crate) fn counterexample(calls: &Calls, found: &CallsCounterexample) -> Coun
     };
     let culprit = &calls.calls[found.culprit as usize];
     let key = int(culprit.key.as_ref());
-    let all: Vec<&Call> = found.calls.iter().map(|at| &calls.calls[*at as usize]).collect();
+    let last = found.calls.iter().rev().take(RELATED_MAX).rev();
+    let all: Vec<&Call> = last.map(|at| &calls.calls[*at as usize]).collect();
     let op = |at: &u32| {
         let call = &calls.calls[*at as usize];
         CounterexampleOp {

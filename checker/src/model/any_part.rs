@@ -143,12 +143,14 @@ impl<M: Named<Op: Sync>> AnyPart for Part<M> {
     }
 
     fn why(&self, calls: &Calls, culprit: u32, shown: &[u32]) -> Option<String> {
+        let mut shown = shown.to_vec();
+        shown.sort_unstable();
         self.model.why(&Case {
             calls,
             ops: &self.ops,
             positions: &self.calls,
             culprit,
-            shown,
+            shown: &shown,
         })
     }
 

@@ -239,7 +239,7 @@ impl ListAppend {
             value(&self.lists[key as usize].key)
         );
         // Ignore elements that only omitted operations append.
-        let hidden = case.others().filter(|(at, _)| !case.shown.contains(at));
+        let hidden = case.others().filter(|(at, _)| !case.is_shown(*at));
         let hidden: FxHashSet<u32> = hidden.flat_map(|(_, op)| appended(&op.op, key)).collect();
         let own: Vec<u32> = appended(case.culprit(), key).collect();
         let surplus = list

@@ -173,7 +173,7 @@ impl Named for Set {
             Op::Contains(element, is_in) => self.explain_element(case, *element, *is_in),
             Op::Read(all) => {
                 // Do not blame an element whose ops are not shown.
-                let hidden = case.others().filter(|(at, _)| !case.shown.contains(at));
+                let hidden = case.others().filter(|(at, _)| !case.is_shown(*at));
                 let hidden: FxHashSet<u32> = hidden.filter_map(|(_, op)| op.op.element()).collect();
                 if let Some(element) = doubled(all).find(|element| !hidden.contains(element)) {
                     let (who, element) = (case.who(case.culprit), value(self.names.of(element)));

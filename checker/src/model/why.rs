@@ -26,7 +26,7 @@ pub(super) struct Case<'a, O> {
     pub(super) positions: &'a [u32],
     /// The op that cannot be explained.
     pub(super) culprit: u32,
-    /// The ops of the counterexample, which the report shows.
+    /// The ops of the counterexample in ascending order. They are most of the history if shrinking ran out of time.
     pub(super) shown: &'a [u32],
 }
 
@@ -90,7 +90,11 @@ impl<O> Case<'_, O> {
 
     /// The other ops that are in the counterexample.
     pub(super) fn shown(&self) -> impl Iterator<Item = (u32, &TimedOp<O>)> {
-        self.others().filter(|(at, _)| self.shown.contains(at))
+        self.others().filter(|(at, _)| self.is_shown(*at))
+    }
+
+    pub(super) fn is_shown(&self, at: u32) -> bool {
+        self.shown.binary_search(&at).is_ok()
     }
 
     /// The other ops in the counterexample that returned before the culprit began.
