@@ -9,7 +9,8 @@ if [ $$ != 1 ]; then
     exec unshare --map-user=1000 --map-group=1000 --keep-caps --net --mount --pid --fork --kill-child --mount-proc sh "$0" "$@"
 fi
 
-echo "tester:x:1000:1000::$PWD:/bin/sh" >passwd
+# sshd refuses a user whom the host has locked, so the name must be one that no host has.
+echo "splitbrain-test:x:1000:1000::$PWD:/bin/sh" >passwd
 printf '127.0.0.1 localhost\n10.99.0.1 node1\n10.99.0.2 node2\n10.99.0.3 node3\n' >hosts
 mount --bind passwd /etc/passwd
 mount --bind hosts /etc/hosts
