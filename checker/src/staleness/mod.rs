@@ -16,7 +16,7 @@ pub use summary::StalenessSummary;
 use std::time::{Duration, Instant};
 
 use crate::budget::Budget;
-use crate::history::{Action, History, NodeName, OpIndex, Outcome, ReadModeId};
+use crate::history::{Action, History, NodeName, Op, OpIndex, Outcome, ReadModeId};
 use crate::linearizable::{Decision, decide};
 use crate::lower::{KeyOps, split};
 use crate::sort::SortByInts;
@@ -70,7 +70,7 @@ pub fn staleness(history: &History) -> Staleness {
     for (_, positions) in by_key(history) {
         let key = KeyReads::new(&write_index, &positions);
         let has_versions = positions.iter().any(|p| write_index.op(*p).version.is_some());
-        if has_versions {
+        if has_versions && !key.has_undone_versions() {
             let before = found.reads.len();
             versions::measure(&key, &mut found);
             let of_key = &mut found.reads[before..];
@@ -133,6 +133,34 @@ impl<'a> KeyReads<'a> {
         self.positions.iter().map(|p| self.write_index.op(*p)).all(|op| {
             let writers = written(op).and_then(|value| self.write_index.writers(op.key, value));
             writers.is_none_or(|writers| writers.count == 1)
+        })
+    }
+
+    /// Whether a write of a later term got a version that an earlier term had reached. The log was then truncated, and a higher
+    /// version need not be newer.
+    fn has_undone_versions(&self) -> bool {
+        let ops = self.positions.iter().map(|p| self.write_index.op(*p));
+        let mut shown = Vec::from_iter(
+            ops.filter(|op| op.outcome != Outcome::Info)
+                .filter_map(|op| Some((op.term?, op.version?, op))),
+        );
+        shown.sort_unstable_by_key(|(term, version, _)| (*term, *version));
+        let mut highest: Option<&Op> = None;
+        shown.chunk_by(|a, b| a.0 == b.0).any(|of_term| {
+            let is_undone = |old: &Op| {
+                let is_new_write = |op: &Op| {
+                    op.outcome == Outcome::Ok && written(op).is_some() && op.invoked_ns > old.end_ns()
+                };
+                of_term
+                    .iter()
+                    .any(|(_, version, op)| Some(*version) <= old.version && is_new_write(op))
+            };
+            let has_undone = highest.is_some_and(is_undone);
+            highest = highest
+                .into_iter()
+                .chain(of_term.last().map(|it| it.2))
+                .max_by_key(|op| op.version);
+            has_undone
         })
     }
 

@@ -2,12 +2,14 @@
 
 use super::{KeyReads, Staleness};
 use crate::sort::SortByInts;
-use crate::write_index::observed;
+use crate::write_index::{observed, shown};
 
 /// A version that certainly existed by a given time.
 struct Observation {
     version: u64,
     end: u64,
+    /// The position of its write, if only one wrote its value.
+    write: Option<u32>,
 }
 
 /// Measures the reads of a key whose ops report versions.
@@ -15,6 +17,9 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
     let observations = observations(key);
     let versions = distinct_versions(&observations);
     let first_ends = first_ends(&observations, &versions);
+    let counted = counted_versions(key, &observations, |version| {
+        first_ends[versions.partition_point(|v| *v < version)]
+    });
     let greatest = greatest_by_end(observations);
     for position in key.reads() {
         let read = key.write_index.op(position);
@@ -29,9 +34,11 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
         let next = versions.partition_point(|v| *v <= version);
         let seen = greatest.partition_point(|s| s.end < read.invoked_ns);
         let newest = seen.checked_sub(1).map_or(0, |last| greatest[last].version);
-        let behind = versions.partition_point(|v| *v <= newest).saturating_sub(next) as u64;
+        let up_to = |version| counted.partition_point(|v| *v <= version);
+        let behind = up_to(newest).saturating_sub(up_to(version)) as u64;
         let behind_ns = first_ends
             .get(next)
+            .filter(|_| behind > 0)
             .map_or(0, |end| read.invoked_ns.saturating_sub(*end));
         found.reads.push(key.finding(position, behind, behind_ns));
     }
@@ -48,9 +55,33 @@ fn observations(key: &KeyReads<'_>) -> Vec<Observation> {
         (version > 0 && op.end_ns() != u64::MAX).then_some(Observation {
             version,
             end: op.end_ns(),
+            write: shown(op)
+                .flatten()
+                .and_then(|value| key.write_index.writers(op.key, value))
+                .filter(|it| it.count == 1)
+                .map(|it| it.first),
         })
     })
     .collect()
+}
+
+/// The versions by which a read can be behind, in ascending order. A write counts once, and not at all if it was invoked after
+/// its version had been exceeded, as when clocks are skewed. `reached_ns` is when a version or a greater one was first exhibited.
+fn counted_versions(
+    key: &KeyReads<'_>,
+    observations: &[Observation],
+    reached_ns: impl Fn(u64) -> u64,
+) -> Vec<u64> {
+    let mut all = Vec::from_iter(observations.iter().map(|it| (it.write, it.version)));
+    all.sort_unstable();
+    all.dedup_by(|later, first| first.0.is_some() && first.0 == later.0);
+    all.retain(|(write, version)| {
+        write.is_none_or(|write| key.write_index.op(write).invoked_ns <= reached_ns(*version))
+    });
+    let mut versions = Vec::from_iter(all.into_iter().map(|(_, version)| version));
+    versions.sort_unstable();
+    versions.dedup();
+    versions
 }
 
 /// The distinct versions, in ascending order.
