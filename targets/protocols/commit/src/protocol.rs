@@ -128,6 +128,10 @@ impl<const PHASES: u8> Protocol for AtomicCommit<PHASES> {
 impl<const PHASES: u8> Inspect for AtomicCommit<PHASES> {
     const TERMINOLOGY: Terminology = Terminology::WITHOUT_LOG;
 
+    fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.store.registers()
+    }
+
     fn voters(&self) -> Vec<NodeId> {
         let mut voters = self.members.clone();
         voters.sort_unstable();

@@ -19,6 +19,11 @@ pub(crate) struct Store {
 }
 
 impl Store {
+    /// The key, value and version of each register.
+    pub(crate) fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.state.registers()
+    }
+
     /// Assigns a version greater than all earlier ones, including those of aborted transactions.
     pub(crate) fn next_version(&mut self) -> Version {
         self.version.0 += 1;

@@ -94,6 +94,10 @@ pub trait Inspect {
             to_another: false,
         }
     }
+    /// The key, value and version of each register, if the core stores them itself instead of applying commands.
+    fn registers(&self) -> Vec<(u64, i64, Version)> {
+        Vec::new()
+    }
     /// The current voting members.
     fn voters(&self) -> Vec<NodeId>;
 }

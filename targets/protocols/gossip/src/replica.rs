@@ -35,6 +35,14 @@ struct Count {
 }
 
 impl Replica {
+    /// The key, value and version of each register.
+    pub(crate) fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.registers
+            .iter()
+            .map(|(key, it)| (*key, it.value, it.stamp.version()))
+            .collect()
+    }
+
     /// An empty replica with an optional mutant.
     #[must_use]
     pub fn new(mutant: Option<Mutant>) -> Self {

@@ -96,6 +96,10 @@ impl Protocol for Quorum {
 impl Inspect for Quorum {
     const TERMINOLOGY: Terminology = Terminology::WITHOUT_LOG;
 
+    fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.storage.registers()
+    }
+
     fn voters(&self) -> Vec<NodeId> {
         self.ring.nodes().to_vec()
     }

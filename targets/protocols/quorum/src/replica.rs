@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use splitbrain_consensus::NodeId;
+use splitbrain_consensus::{NodeId, Version};
 
 use crate::message::{Cell, Message, Record};
 use crate::{Mutant, Quorum, Stamp};
@@ -30,6 +30,14 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
+    /// The key, value and version of each register.
+    pub(crate) fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.registers
+            .iter()
+            .map(|(key, cell)| (*key, cell.value, cell.stamp.version()))
+            .collect()
+    }
+
     pub(crate) fn register(&self, key: u64) -> Option<Cell> {
         self.registers.get(&key).copied()
     }

@@ -82,6 +82,10 @@ impl Protocol for Waro {
 impl Inspect for Waro {
     const TERMINOLOGY: Terminology = Quorum::TERMINOLOGY;
 
+    fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.0.registers()
+    }
+
     fn voters(&self) -> Vec<NodeId> {
         self.0.voters()
     }

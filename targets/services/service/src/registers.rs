@@ -55,6 +55,15 @@ impl Registers {
         Self { overtaken, ..self }
     }
 
+    /// The key, value and version of each register.
+    #[must_use]
+    pub fn registers(&self) -> Vec<(u64, i64, Version)> {
+        self.cells
+            .iter()
+            .map(|(key, cell)| (*key, cell.value, cell.version))
+            .collect()
+    }
+
     /// The token that holds the lock, if any, and its lease in milliseconds.
     #[must_use]
     pub fn holder(&self, lock: &Object) -> Option<(i64, u64)> {

@@ -30,6 +30,9 @@ pub struct SimConfig {
     pub trace: bool,
     /// Whether to record every random decision, so that the run can be replayed.
     pub record: bool,
+    /// Whether to record the steps of the state machines instead of checking the invariants. A broken protocol then
+    /// runs on, so that its clients see the consequences.
+    pub audit: bool,
 }
 
 impl SimConfig {
@@ -55,6 +58,7 @@ impl Default for SimConfig {
             observe: false,
             trace: false,
             record: false,
+            audit: false,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The host of every simulated node. It passes inputs to the core and executes the core's output.
 
+use crate::sim::audit::MachineStep;
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients};
 use crate::sim::faults::FaultKind;
 use crate::sim::invariants::Violation;
@@ -144,6 +145,7 @@ where
             promised: u64::MAX,
         });
         self.trace.line(now_us, format_args!("{id} starts"));
+        self.audit.record(now_us, id, || MachineStep::Started);
         self.step(id, Input::Tick)
     }
 
@@ -156,7 +158,8 @@ where
         };
         node.disk.crash(&mut self.random.of(StreamId::Disk(id)), now_us);
         node.paused_until_us = 0;
-        self.invariants.crashed(id);
+        self.invariants.iter_mut().for_each(|it| it.crashed(id));
+        self.audit.record(now_us, id, || MachineStep::Stopped);
         self.observations.crashed(id);
         self.trace.line(now_us, format_args!("{id} crashes"));
         for thread in process.pending.into_values() {
@@ -195,7 +198,9 @@ where
             }
         }
         self.in_core = false;
-        self.invariants.stepped(id, incarnation, &process.core)?;
+        self.invariants
+            .iter_mut()
+            .try_for_each(|it| it.stepped(id, incarnation, &process.core))?;
         // A real host processes inputs in batches, so sometimes let more arrive before collecting the output.
         let mut random = self.random.of(StreamId::Batches(id));
         if random.next_u32().is_multiple_of(BATCHED_ONE_IN) {
@@ -217,7 +222,9 @@ where
             self.handle(id, ready)?;
         }
         if let Some(process) = &self.nodes[usize::from(id.0) - 1].process {
-            self.invariants.stepped(id, incarnation, &process.core)?;
+            self.invariants
+                .iter_mut()
+                .try_for_each(|it| it.stepped(id, incarnation, &process.core))?;
         }
         self.after_step(id)
     }
@@ -228,6 +235,7 @@ where
         let Some(process) = &mut node.process else {
             return Ok(());
         };
+        self.audit.inspect(self.now_us, id, &process.core);
         let wake_at_us = node.clock.global(process.core.deadline()).max(self.now_us + 1);
         if wake_at_us < process.wake_at_us {
             process.wake_at_us = wake_at_us;
@@ -327,11 +335,15 @@ where
         let term = process.core.status().term;
         match effect {
             Effect::Restore { snapshot, version } => {
-                self.invariants.restored(id, version, &snapshot)?;
+                self.invariants
+                    .iter_mut()
+                    .try_for_each(|it| it.restored(id, version, &snapshot))?;
                 process
                     .machine
                     .restore(&snapshot)
                     .expect("a snapshot of this service");
+                self.audit
+                    .record(self.now_us, id, || MachineStep::Restored(snapshot));
             }
             Effect::Apply {
                 version,
@@ -339,7 +351,13 @@ where
                 command,
             } => {
                 let result = process.machine.apply(version, &command);
-                self.invariants.applied(id, version, &command)?;
+                self.invariants
+                    .iter_mut()
+                    .try_for_each(|it| it.applied(id, version, &command))?;
+                self.audit.record(self.now_us, id, || MachineStep::Applied {
+                    command,
+                    result: result.clone(),
+                });
                 if let Some(request) = origin.filter(|_| P::TAKES_RESULTS) {
                     self.in_core = true;
                     process.core.read_result(request, result);
@@ -395,7 +413,11 @@ where
             }
             Effect::TakeSnapshot { version } => {
                 let snapshot = process.machine.snapshot();
-                self.invariants.snapshot_taken(id, version, &snapshot)?;
+                self.invariants
+                    .iter_mut()
+                    .try_for_each(|it| it.snapshot_taken(id, version, &snapshot))?;
+                self.audit
+                    .record(self.now_us, id, || MachineStep::Saved(snapshot.clone()));
                 self.in_core = true;
                 process.core.snapshot_taken(version, snapshot);
                 self.in_core = false;

@@ -10,6 +10,7 @@
 //!
 //! The caller supplies the [`Clients`], generates their requests and checks their history.
 
+mod audit;
 mod clients;
 mod clock;
 mod config;
@@ -29,6 +30,7 @@ mod serve;
 mod trace;
 mod world;
 
+pub use audit::{Audit, MachineStep};
 pub use clients::{ClientOutcome, ClientRequest, Clients, Next, RESPONSES_AFTER_HEALING};
 pub use config::SimConfig;
 pub use faults::{FaultKind, FaultRecord, Nemesis, PlannedFault};

@@ -3,6 +3,7 @@
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 
+use crate::sim::audit::Audit;
 use crate::sim::clients::{ClientOutcome, ClientRequest, Clients, Next};
 use crate::sim::clock::Clock;
 use crate::sim::config::SimConfig;
@@ -84,6 +85,8 @@ pub struct Outcome {
     pub observations: Vec<u64>,
     /// The events, one per line, if tracing was enabled.
     pub trace: Option<String>,
+    /// The steps of the state machines, if they were requested.
+    pub audit: Audit,
 }
 
 pub(super) enum Event<M, R> {
@@ -194,7 +197,8 @@ pub(super) struct World<'a, P: Simulated, S, C: ?Sized> {
     pub(super) observations: Observations,
     pub(super) trace: Trace,
     pub(super) stats: Stats,
-    pub(super) invariants: Invariants,
+    pub(super) invariants: Option<Invariants>,
+    pub(super) audit: Audit,
     pub(super) sync_us_max: u64,
     pub(super) highest_term_led: u64,
     /// Whether a core is executing, in which case a panic is attributed to it.
@@ -280,6 +284,7 @@ where
         stats: world.stats,
         observations: world.observations.into_all(),
         trace: world.trace.into_lines(),
+        audit: world.audit,
     }
 }
 
@@ -346,7 +351,9 @@ where
             observations: Observations::new(config.total_nodes(), config.observe),
             trace: Trace::new(config.trace),
             stats: Stats::default(),
-            invariants: Invariants::new(config.total_nodes(), P::TERMINOLOGY, P::APPLIES_IN_ORDER),
+            invariants: (!config.audit)
+                .then(|| Invariants::new(config.total_nodes(), P::TERMINOLOGY, P::APPLIES_IN_ORDER)),
+            audit: Audit::new(config.audit),
             sync_us_max: script.sync_us_max,
             events_max: (script.heal_us + config.liveness_us) / 1_000_000
                 * u64::from(config.total_nodes())
