@@ -97,7 +97,7 @@ pub fn check(history: Input<'_>, claim: &Claim, options: &CheckOptions) -> Resul
         Input::Registers(registers) if !options.explains => {
             registers::decide(registers, claim.consistency(), options)
         }
-        Input::Registers(registers) => match options.run {
+        Input::Registers(registers) => match &options.run {
             Some(run) => registers::check_run(registers, claim.consistency(), run, options),
             None => registers::check_file(registers, claim.consistency(), options),
         },

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use splitbrain_checker::linearizable::Options;
+use splitbrain_checker::lost_writes::FaultTimes;
 
 /// What a check needs from the program that runs it.
 #[derive(Clone, Copy, Debug)]
@@ -14,12 +15,14 @@ pub struct Host {
 }
 
 /// The phases of a run, on the clock of its history.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct RunTimes {
     /// When the load ended, if that is known.
     pub load_end_ns: Option<u64>,
     /// From when the reads of registers show their final state, because the run waited for it.
     pub final_state_ns: Option<u64>,
+    /// Its faults.
+    pub faults: FaultTimes,
 }
 
 const EXPLANATION_TIME: Duration = Duration::from_millis(250);
@@ -71,7 +74,7 @@ impl CheckOptions {
     /// Whether an operation that was invoked at this time is part of the load, as opposed to a final read.
     #[must_use]
     pub fn is_of_load(&self, invoked_ns: u64) -> bool {
-        let end_ns = self.run.and_then(|run| run.load_end_ns);
+        let end_ns = self.run.as_ref().and_then(|run| run.load_end_ns);
         end_ns.is_none_or(|end_ns| invoked_ns <= end_ns)
     }
 

@@ -84,7 +84,7 @@ pub(crate) fn decide(registers: Registers<'_>, wanted: Consistency, options: &Ch
 pub(crate) fn check_run(
     registers: Registers<'_>,
     wanted: Consistency,
-    run: RunTimes,
+    run: &RunTimes,
     options: &CheckOptions,
 ) -> Outcome {
     let (Consistency::Eventual, Some(from_ns)) = (wanted, run.final_state_ns) else {

@@ -31,10 +31,9 @@ macro_rules! anomalies {
 }
 
 anomalies! {
-    /// A read returned a value that had been overwritten before the read began, as a write or another process's read shows.
+    /// An operation found a value that had been overwritten before it began. The write that it missed may have been lost.
     StaleRead = "stale-read",
-    /// An acknowledged or observed write is permanently gone: a cas succeeded on the previous value, or all later reads
-    /// miss it.
+    /// The rest of the run proves that a missed write was [lost](crate::lost_writes).
     LostWrite = "lost-write",
     /// One process read a newer value, and then an older one.
     NonMonotonicReads = "non-monotonic-reads",
@@ -72,6 +71,21 @@ anomalies! {
     LeaderWentBackward = "leader-went-backward",
     /// The final reads of a register lack an acknowledged write at some node, or disagree.
     NotConverged = "not-converged",
+}
+
+impl AnomalyClass {
+    /// Whether a stale replica and a lost write can both appear as this anomaly.
+    #[must_use]
+    pub fn may_miss_writes(self) -> bool {
+        matches!(
+            self,
+            Self::StaleRead
+                | Self::LostWrite
+                | Self::NonMonotonicReads
+                | Self::ConflictingOrder
+                | Self::NoLinearization
+        )
+    }
 }
 
 impl fmt::Display for AnomalyClass {

@@ -1,9 +1,7 @@
 //! Classifying a minimized counterexample, and explaining it in a sentence.
 
-use std::collections::BTreeSet;
-
 use super::{AnomalyClass, Explainer, Shown, repeated};
-use crate::history::{Action, History, NodeName, Outcome, Value};
+use crate::history::{Action, History, Outcome, Value};
 use crate::lower::{Effect, KeyOp, KeyOps, NIL};
 
 /// A larger counterexample is not searched for a pair of operations that explains it.
@@ -252,39 +250,7 @@ impl<'a> Case<'a> {
             ),
             None => format!("{what}, but {write} had returned {gap} before {short} began"),
         };
-        if matches!(self.culprit.effect, Effect::Cas { .. }) || self.left_no_trace(overwrite) {
-            return Some((AnomalyClass::LostWrite, format!("{write} was lost: {stale}")));
-        }
         Some((AnomalyClass::StaleRead, stale))
-    }
-
-    /// Whether a write is lost: at least two later operations agree with the culprit, none disagrees, and none ever saw
-    /// the written value. If operations name their nodes, every node must have responded that way, because an isolated
-    /// one can serve stale data for a long time. The write may then have been seen earlier.
-    fn left_no_trace(&self, write: &KeyOp) -> bool {
-        let seen = |op: &KeyOp| self.explainer.seen(op.op);
-        let (Some(lost), culprit) = (self.written(write), seen(&self.culprit)) else {
-            return false;
-        };
-        let observers = || {
-            self.all_ops
-                .ops
-                .iter()
-                .filter(|op| op.effect.observes().is_some())
-        };
-        let last_seen = observers()
-            .filter(|op| seen(op) == Some(Some(lost)))
-            .map(|op| op.end)
-            .max();
-        let gone_since = write.end.max(last_seen.unwrap_or(0));
-        let after = || observers().filter(|op| op.start > write.end && seen(op) != Some(Some(lost)));
-        let agree = after().all(|op| seen(op) == culprit && op.start > gone_since);
-        let queried: BTreeSet<NodeName> = after().filter_map(|op| self.explainer.op(op.op).node).collect();
-        let is_everywhere = match queried.is_empty() {
-            true => last_seen.is_none(),
-            false => queried.len() == self.explainer.history.nodes.len(),
-        };
-        agree && is_everywhere && after().count() >= 2
     }
 
     fn written(&self, op: &KeyOp) -> Option<Value> {

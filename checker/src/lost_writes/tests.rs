@@ -1,293 +1,245 @@
 use super::*;
-use crate::history::{ProcessId, ReadModeId, Version};
-use crate::linearizable::check_linearizable;
+use crate::history::{Key, NodeName, ProcessId, ReadModeId, Value, Version};
+use crate::linearizable::{Options, check_linearizable};
 
-const TIMEOUT: u16 = 0;
-
-fn op(action: Action, outcome: Outcome, interval: (u64, u64)) -> Op {
-    Op {
-        process: ProcessId(interval.0),
-        key: Key(1),
-        action,
-        outcome,
-        invoked_ns: interval.0,
-        completed_ns: Some(interval.1),
-        observed: None,
-        version: None,
-        read_mode: Some(ReadModeId(0)),
-        node: None,
-        served_by: None,
-        term: None,
-        error: None,
-    }
-}
-
-fn write(value: i64, interval: (u64, u64)) -> Op {
-    let value = Value(value);
-    op(Action::Write { value }, Outcome::Ok, interval)
-}
-
-fn cas_found(value: Option<i64>, interval: (u64, u64)) -> Op {
-    let (from, to) = (Value(900), Value(901));
-    Op {
-        observed: Some(value.map(Value)),
-        ..op(Action::Cas { from, to }, Outcome::Fail, interval)
-    }
-}
-
-fn read(value: i64, interval: (u64, u64)) -> Op {
-    Op {
-        observed: Some(Some(Value(value))),
-        ..op(Action::Read, Outcome::Ok, interval)
-    }
-}
-
-fn at(version: u64, mut op: Op) -> Op {
-    op.version = Some(Version(version));
-    op
-}
-
-fn found(ops: &[Op]) -> Lost {
-    let history = History {
-        ops: ops.to_vec(),
+/// A run whose operations follow each other, 10 ns apart. Each is a node's number and a word: `w5` writes 5, `r5` reads it, `c4-5`
+/// is a successful cas, and `i5` a write without an outcome. `x` is a rejected read, and `?` one that timed out. The suffixes
+/// `k2`, `t3`, `v7` and `m1` set the key, the term, the version and the read mode, of which only mode 0 claims linearizability.
+/// `heal` ends the faults, `restart1` restarts n1, and `end` ends the load.
+fn run(text: &str) -> (History, Circumstances) {
+    let mut history = History {
+        read_modes: vec!["log".into(), "local".into()],
+        nodes: ["n0", "n1", "n2"].map(str::to_owned).into(),
         ..History::default()
     };
-    lost(&history, VersionScope::AllKeys, |_| true)
+    let (mut faults, mut restarts, mut load_end_ns) = (FaultTimes::default(), Vec::new(), None);
+    for (time_ns, word) in (10..).step_by(10).zip(text.split(' ')) {
+        match word.strip_prefix("restart") {
+            Some(node) => {
+                let (nodes, period_ns) = (Some(vec![format!("n{node}")]), time_ns..time_ns + 1);
+                faults.healed_ns = period_ns.end;
+                restarts.push(Restart { nodes, period_ns });
+            }
+            None if word == "heal" => faults.healed_ns = time_ns,
+            None if word == "end" => load_end_ns = Some(time_ns),
+            None => history.ops.push(op(word, time_ns)),
+        }
+    }
+    faults.restarts = restarts.into();
+    let (versions, is_linearizable) = (VersionScope::AllKeys, vec![true, false]);
+    (
+        history,
+        Circumstances {
+            versions,
+            is_linearizable,
+            load_end_ns,
+            faults,
+        },
+    )
+}
+
+fn op(word: &str, time_ns: u64) -> Op {
+    let number = |letter: char| {
+        let digits = word
+            .split_once(letter)?
+            .1
+            .split(|it: char| !it.is_ascii_digit())
+            .next()?;
+        digits.parse::<u64>().ok()
+    };
+    let value = |letter| number(letter).map(|it| Value(it.cast_signed()));
+    let (node, kind) = (
+        Some(NodeName(word[..1].parse().unwrap())),
+        word.chars().nth(1).unwrap(),
+    );
+    let (action, outcome, error) = match kind {
+        'w' => (
+            Action::Write {
+                value: value('w').unwrap(),
+            },
+            Outcome::Ok,
+            None,
+        ),
+        'i' => (
+            Action::Write {
+                value: value('i').unwrap(),
+            },
+            Outcome::Info,
+            None,
+        ),
+        'c' => (
+            Action::Cas {
+                from: value('c').unwrap(),
+                to: value('-').unwrap(),
+            },
+            Outcome::Ok,
+            None,
+        ),
+        'r' => (Action::Read, Outcome::Ok, None),
+        _ => (
+            Action::Read,
+            Outcome::Fail,
+            Some(if kind == 'x' { 11 } else { 0 }),
+        ),
+    };
+    Op {
+        process: ProcessId(time_ns),
+        key: Key(number('k').unwrap_or(1)),
+        action,
+        outcome,
+        invoked_ns: time_ns,
+        completed_ns: Some(time_ns + 5),
+        observed: (kind == 'r').then(|| value('r')),
+        version: number('v').map(Version),
+        read_mode: Some(ReadModeId(number('m').unwrap_or(0) as u8)),
+        node,
+        served_by: node,
+        term: number('t'),
+        error,
+    }
+}
+
+fn lost(text: &str) -> u64 {
+    let (history, run) = run(text);
+    LostWrites::find(&history, &run).count()
+}
+
+fn survived(text: &str) -> usize {
+    let (history, run) = run(text);
+    Survivors::new(&history, &run).missed_by(|_| true).len()
 }
 
 #[test]
-fn a_cas_that_finds_the_value_before_proves_a_loss() {
-    let ops = [
-        write(1, (0, 10)),
-        write(2, (20, 30)),
-        cas_found(Some(1), (40, 50)),
-    ];
-    let found = found(&ops);
-    assert_eq!((found.acknowledged, found.lost), (2, 1));
-    assert!(
-        found
-            .reason
-            .unwrap()
-            .starts_with("process 20 had received the response to its write 2 (key 1)")
+fn final_reads_prove_a_loss_only_at_nodes_that_have_caught_up() {
+    let after_loss = |rest| lost(&format!("0w1 0w2 0w3 heal 0w9k2 {rest}"));
+    assert_eq!(after_loss("0r9k2 1r9k2 end 0r1 1r1"), 2);
+    assert_eq!(after_loss("0r9k2 1r9k2 end 0r 1r2"), 1);
+    // A node may still be replaying its log, has the writes, or is not read in the end.
+    assert_eq!(after_loss("0r9k2 end 0r1 1r1"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 restart1 end 0r1 1r1"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 end 0r1 1r3"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 1r1 end 0r1"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 0r1 1r1"), 0);
+    // A standby rejects reads, but a node that does not respond may have the writes.
+    assert_eq!(after_loss("0r9k2 end 0r1 1x"), 2);
+    assert_eq!(after_loss("0r9k2 end 0r1 1?"), 0);
+    // A weak read mode may have a cache.
+    assert_eq!(after_loss("0r9k2m1 end 0r1m1"), 0);
+}
+
+#[test]
+fn an_update_that_was_applied_again_is_no_loss() {
+    let ending = "heal 0w9k2 0r9k2 end";
+    assert_eq!(lost(&format!("0w1v1 0w2v2 {ending} 0r1v1")), 1);
+    assert_eq!(lost(&format!("0w1v1 0w2v2 {ending} 0r1v3")), 0);
+    assert_eq!(lost(&format!("0i1 0r1 0w2 {ending} 0r1")), 0);
+}
+
+#[test]
+fn a_cas_proves_a_loss_only_on_the_side_that_continued() {
+    assert_eq!(lost("0w1 0w2 0w3 0c1-4"), 2);
+    assert_eq!(lost("0w1t1 0w2t1 1c1-4t2"), 1);
+    // The cas may have been sent to a deposed leader.
+    assert_eq!(lost("0w1 0w2 1c1-4"), 0);
+    assert_eq!(lost("0w1t1 0w2t2 1c1-4t1"), 0);
+    assert_eq!(lost("0w1 0w2 0w3 0c1-4 0r3"), 0);
+    assert_eq!(lost("0w1 0w2 0c1-4m1"), 0);
+}
+
+#[test]
+fn a_node_that_goes_back_in_a_later_term_proves_a_loss_unless_it_has_restarted() {
+    let after_read = |rest| lost(&format!("0w1t1 0w2t1 1r2t1m1 {rest} 0w3t2"));
+    assert_eq!(after_read("1r1t2m1"), 1);
+    // A node of the earlier term does not know yet.
+    assert_eq!(after_read("restart0 1r1t2m1 2r2t1m1"), 1);
+    assert_eq!(after_read("restart1 1r1t2m1"), 0);
+    assert_eq!(after_read("1r1t2m1 0r2t2"), 0);
+    assert_eq!(after_read("1r1t1m1"), 0);
+    assert_eq!(after_read("2r1t2m1"), 0);
+}
+
+#[test]
+fn no_number_of_stale_reads_proves_a_loss() {
+    let writes = Vec::from_iter((2..60).map(|value| format!("0w{value}t2 1r1t1")));
+    let text = format!("0w1t1 {} heal 0w99t2 end 0r99t2 1r99t2", writes.join(" "));
+    assert_eq!((lost(&text), survived(&text)), (0, 0));
+}
+
+#[test]
+fn a_write_has_survived_only_if_nothing_could_undo_it_afterwards() {
+    assert_eq!(survived("0w1 0w2 1r1 heal 1r2"), 1);
+    assert_eq!(survived("0w1t1 0w2t2 1r1t1 0r2t2 heal"), 1);
+    assert_eq!(survived("0w1 0w2 1r2"), 0);
+    // It is missed again, or a fault, an election or a restart follows.
+    assert_eq!(survived("0w1 0w2 1r1 heal 1r2 2r1"), 0);
+    assert_eq!(survived("0w1 0w2 1r1 1r2 heal"), 0);
+    assert_eq!(survived("0w1t1 0w2t1 1r1t1 0r2t1 1w3t2"), 0);
+    assert_eq!(survived("0w1t1 0w2t1 1r1t1 0r2t1 restart0"), 0);
+    // An old primary may return it, and the replicas may have diverged.
+    assert_eq!(survived("0w1 0w2 1r1 heal 0r2"), 0);
+    assert_eq!(survived("0w1t1 0w2t1 end 1r1t1 0r2t1"), 0);
+}
+
+#[test]
+fn a_write_that_most_nodes_lack_in_the_end_is_in_doubt() {
+    let after = |reads| {
+        let text = format!("0w1 0w2 end {reads}");
+        let (history, run) = run(&text);
+        (survived(&text), Survivors::new(&history, &run).has_doubt())
+    };
+    assert_eq!(
+        [after("0r2 1r2 2r1"), after("0r2 1r1 2r1")],
+        [(1, false), (0, true)]
     );
 }
 
-#[test]
-fn nil_after_a_write_proves_a_loss() {
-    assert_eq!(found(&[write(1, (0, 10)), cas_found(None, (40, 50))]).lost, 1);
-}
-
-#[test]
-fn concurrent_operations_prove_no_loss() {
-    // The cas began before the response, the writes were concurrent, or the older write was indeterminate.
-    let unknown = Op {
-        outcome: Outcome::Info,
-        ..write(1, (0, 10))
-    };
-    for ops in [
-        [
-            write(1, (0, 10)),
-            write(2, (20, 30)),
-            cas_found(Some(1), (25, 50)),
-        ],
-        [
-            write(1, (0, 25)),
-            write(2, (20, 30)),
-            cas_found(Some(1), (40, 50)),
-        ],
-        [unknown, write(2, (20, 30)), cas_found(Some(1), (40, 50))],
-    ] {
-        assert_eq!(found(&ops).lost, 0, "{ops:?}");
-    }
-}
-
-#[test]
-fn a_stale_read_is_no_loss() {
-    let ops = [
-        write(1, (0, 10)),
-        write(2, (20, 30)),
-        read(1, (40, 50)),
-        cas_found(Some(2), (60, 70)),
-    ];
-    assert_eq!(found(&ops).lost, 0);
-}
-
-#[test]
-fn a_value_that_is_observed_again_was_not_lost() {
-    let again = [
-        write(1, (0, 10)),
-        write(2, (20, 30)),
-        cas_found(Some(1), (40, 50)),
-        read(2, (60, 70)),
-    ];
-    assert_eq!(found(&again).lost, 0);
-    // Reads that may be stale do not count.
-    let history = History {
-        ops: again.to_vec(),
-        ..History::default()
-    };
-    let found = lost(&history, VersionScope::AllKeys, |op| op.action != Action::Read);
-    assert_eq!(found.lost, 1);
-}
-
-#[test]
-fn a_reused_version_proves_a_loss() {
-    let other_key = Op {
-        key: Key(2),
-        ..at(7, write(5, (40, 50)))
-    };
-    assert_eq!(found(&[at(7, write(1, (0, 10))), other_key.clone()]).lost, 1);
-    assert_eq!(found(&[at(6, write(1, (0, 10))), other_key.clone()]).lost, 0);
-    // With versions per key, a linearizable register has lost nothing.
-    let per_key = |ops: &[Op]| {
-        let history = History {
-            ops: ops.to_vec(),
-            ..History::default()
-        };
-        lost(&history, VersionScope::PerKey, |_| true).lost
-    };
-    assert_eq!(per_key(&[at(7, write(1, (0, 10))), other_key]), 0);
-    assert_eq!(per_key(&[at(7, write(1, (0, 10))), at(7, write(5, (40, 50)))]), 0);
-    // A cas that finds the value finds its version with it.
-    let finds = at(7, cas_found(Some(1), (40, 50)));
-    assert_eq!(found(&[at(7, write(1, (0, 10))), finds]).lost, 0);
-}
-
-/// The operation at one of three nodes.
-fn of(node: u16, mut op: Op) -> Op {
-    op.node = Some(NodeName(node));
-    op
-}
-
-#[test]
-fn a_write_that_all_final_reads_miss_was_lost() {
-    let ops = |last: Op| {
-        [
-            of(0, write(1, (0, 10))),
-            of(1, write(2, (20, 30))),
-            of(2, read(2, (35, 40))),
-            of(0, read(1, (50, 60))),
-            of(1, read(1, (50, 60))),
-            last,
-        ]
-    };
-    assert_eq!(found(&ops(of(2, read(1, (50, 60))))).lost, 1);
-    // A node that rejects reads does not count, but one that does not respond may have it.
-    let lost_with = |code| {
-        let mut ops = ops(Op {
-            error: Some(code),
-            ..of(2, op(Action::Read, Outcome::Fail, (50, 60)))
-        });
-        ops[2] = of(1, read(2, (35, 40)));
-        found(&ops).lost
-    };
-    assert_eq!(lost_with(TEMPORARILY_UNAVAILABLE), 1);
-    assert_eq!(lost_with(TIMEOUT), 0);
-    // One node still has it, was not read, or was read before the last update.
-    assert_eq!(found(&ops(of(2, read(2, (50, 60))))).lost, 0);
-    assert_eq!(found(&ops(of(0, read(1, (70, 80))))).lost, 0);
-    assert_eq!(found(&ops(of(2, read(1, (29, 31))))).lost, 0);
-    // No final read claims linearizability.
-    let history = History {
-        ops: ops(of(2, read(1, (50, 60)))).to_vec(),
-        ..History::default()
-    };
-    assert_eq!(lost(&history, VersionScope::AllKeys, |_| false).lost, 0);
-}
-
-/// The class and the reason of the violation in a run of one read mode that claims linearizability.
-fn named(ops: &[Op]) -> (AnomalyClass, String) {
-    let history = History {
-        ops: ops.to_vec(),
-        read_modes: vec!["log".into()],
-        nodes: ["n1", "n2", "n3"].map(str::to_owned).to_vec(),
-        ..History::default()
-    };
+/// The class and the reason of the violation of linearizability.
+fn named(text: &str) -> (AnomalyClass, String) {
+    let (history, run) = run(text);
     let verdict = check_linearizable(&history, &Options::default()).verdict;
     let mut found = verdict.counterexample().unwrap().clone();
-    LostWrites::find(&history, VersionScope::AllKeys, |op| {
-        op.read_mode == Some(ReadModeId(0))
-    })
-    .classify(&mut found);
+    LostWrites::find(&history, &run).classify(&mut found);
     (found.class, found.reason)
 }
 
 #[test]
-fn a_lost_write_is_distinguished_from_a_stale_read() {
-    let seen_and_missed = [
-        of(0, write(1, (0, 10))),
-        of(1, write(2, (20, 30))),
-        of(1, read(2, (40, 45))),
-        of(0, read(1, (50, 60))),
-    ];
-    let ending = |last: [Op; 2]| [&seen_and_missed[..], &last].concat();
+fn a_violation_is_named_after_its_write_only_if_that_was_lost() {
     let stale =
-        "process 50 read 1, but 1 was overwritten by write 2, which returned just before the read began";
+        "process 40 read 1, but 1 was overwritten by write 2, which returned just before the read began";
+    let after = |write, last| named(&format!("0w1 {write} 0r2 0r1 0w9k2 0r9k2 end {last}"));
+    assert_eq!(after("0w2", "0r2"), (AnomalyClass::StaleRead, stale.to_owned()));
     assert_eq!(
-        named(&ending([of(1, read(2, (70, 80))), of(2, read(2, (70, 80)))])),
-        (AnomalyClass::StaleRead, stale.to_owned())
-    );
-    assert_eq!(
-        named(&ending([of(1, read(1, (70, 80))), of(2, read(1, (70, 80)))])),
+        after("0w2", "0r1"),
         (AnomalyClass::LostWrite, format!("write 2 was lost: {stale}"))
     );
-}
-
-#[test]
-fn a_write_that_was_only_read_vanishes_but_is_not_lost() {
-    let unknown = Op {
-        outcome: Outcome::Info,
-        ..of(1, write(2, (20, 30)))
-    };
-    let (class, reason) = named(&[
-        of(0, write(1, (0, 10))),
-        unknown,
-        of(1, read(2, (40, 45))),
-        of(0, read(1, (50, 60))),
-        of(1, read(1, (70, 80))),
-        of(2, read(1, (70, 80))),
-    ]);
+    let (class, reason) = after("0i2", "0r1");
     assert_eq!(class, AnomalyClass::StaleRead);
-    let start = "write 2 was never acknowledged, but its value was read and then vanished: process ";
-    assert!(reason.starts_with(start), "{reason}");
+    assert!(
+        reason.starts_with("write 2 was never acknowledged, but"),
+        "{reason}"
+    );
 }
 
 #[test]
-fn a_missed_write_is_observed_again_only_if_it_was_not_lost() {
-    let count = |later: &[Op]| {
-        let history = History {
-            ops: [&[write(1, (0, 10)), write(2, (20, 30)), read(2, (31, 35))], later].concat(),
-            ..History::default()
-        };
-        let missed = missed(&history, |_| true);
-        (missed.writes, missed.observed_later)
-    };
-    assert_eq!(count(&[read(2, (40, 50))]), (0, 0));
-    assert_eq!(count(&[read(1, (40, 50)), read(1, (60, 70))]), (1, 0));
-    assert_eq!(count(&[read(1, (40, 50)), read(2, (45, 70))]), (1, 0));
-    assert_eq!(count(&[read(1, (40, 50)), read(2, (60, 70))]), (1, 1));
-    assert_eq!(count(&[read(1, (40, 50)), cas_found(Some(2), (60, 70))]), (1, 1));
-}
-
-#[test]
-fn a_node_skips_a_write_only_if_it_has_returned_a_later_one() {
-    let skipped = |node| {
-        let on = |key, node, op| Op {
-            key: Key(key),
-            node: Some(NodeName(node)),
-            ..op
-        };
-        let history = History {
-            ops: vec![
-                write(1, (0, 10)),
-                write(2, (20, 30)),
-                on(2, 0, write(3, (40, 50))),
-                on(2, 0, read(3, (60, 70))),
-                on(1, node, read(1, (80, 90))),
-            ],
-            ..History::default()
-        };
-        missed(&history, |_| true).skipped
-    };
-    assert_eq!([skipped(0), skipped(1)], [1, 0]);
+fn the_counterexample_of_a_loss_is_not_linearizable() {
+    for text in [
+        "0w1 0c1-2 0c2-3 0w9k2 0r9k2 end 0r2",
+        "0w1 0w2 0c1-4",
+        "0w1t1 0w2t1 1r2t1 1r1t2",
+    ] {
+        let (history, run) = run(text);
+        let found = LostWrites::find(&history, &run).counterexample().unwrap();
+        assert!(
+            found
+                .reason
+                .starts_with("at least 1 acknowledged write was lost, namely"),
+            "{}",
+            found.reason
+        );
+        let verdict = check_linearizable(&found.history(&history), &Options::default()).verdict;
+        assert!(
+            verdict.counterexample().unwrap().class.may_miss_writes(),
+            "{text}"
+        );
+    }
 }

@@ -135,7 +135,6 @@ fn counterexamples_of_random_histories_are_evidence() {
         AnomalyClass::NonMonotonicReads,
         AnomalyClass::DoubleCas,
         AnomalyClass::ImpossibleCasFailure,
-        AnomalyClass::LostWrite,
     ] {
         assert!(seen.contains_key(&class), "{class} never seen: {seen:?}");
     }

@@ -8,7 +8,7 @@ mod weaker;
 use ops::{cas, compare_failed, failed, found, history, info, read, read_nil, shown, write};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::counterexample::{AnomalyClass, Weakening};
-use splitbrain_checker::history::{NodeName, Op, OpIndex, ProcessId, ReadModeId, Value};
+use splitbrain_checker::history::{Op, OpIndex, ProcessId, ReadModeId, Value};
 use splitbrain_checker::linearizable::{LimitExceeded, Options, UnknownReason, Verdict, check_linearizable};
 
 #[test]
@@ -277,50 +277,29 @@ fn two_cas_cannot_replace_one_value() {
 }
 
 #[test]
-fn a_cas_that_succeeds_on_an_overwritten_value_loses_the_write() {
+fn a_cas_that_succeeds_on_an_overwritten_value_has_missed_a_write() {
     let c = found(vec![
         write(1, 1, 0, 1),
         write(2, 2, 2, 3),
         cas(3, 1, 4, 5, 6),
         read(3, 4, 7, 8),
     ]);
-    assert_eq!(c.class, AnomalyClass::LostWrite);
+    assert_eq!(c.class, AnomalyClass::StaleRead);
     assert_eq!(
         c.reason,
-        "write 2 was lost: process 3's cas 1 -> 4 succeeded, but 1 was overwritten by write 2, which returned 2.0 ms before the cas \
-         began"
+        "process 3's cas 1 -> 4 succeeded, but 1 was overwritten by write 2, which returned 2.0 ms before the cas began"
     );
 }
 
 #[test]
-fn a_write_that_no_later_read_observes_is_lost() {
+fn reads_alone_do_not_show_that_a_write_is_lost() {
     let c = found(vec![
         write(1, 1, 0, 1),
         write(2, 2, 2, 3),
         read(3, 1, 4, 5),
         read(4, 1, 6, 7),
     ]);
-    assert_eq!(c.class, AnomalyClass::LostWrite);
-}
-
-/// A node that is cut off goes on to serve what it has.
-#[test]
-fn a_write_is_lost_if_no_node_returns_it() {
-    let invoked = |node, mut op: Op| {
-        op.node = Some(NodeName(node));
-        op
-    };
-    let of = |last_node| {
-        found(vec![
-            invoked(0, write(1, 1, 0, 1)),
-            invoked(0, write(2, 2, 2, 3)),
-            invoked(1, read(3, 2, 4, 5)),
-            invoked(0, read(4, 1, 6, 7)),
-            invoked(last_node, read(5, 1, 8, 9)),
-        ])
-    };
-    assert_eq!(of(0).class, AnomalyClass::StaleRead);
-    assert_eq!(of(1).class, AnomalyClass::LostWrite);
+    assert_eq!(c.class, AnomalyClass::StaleRead);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use super::check_modes::{held_for_each, not_together, note_modes};
 use crate::assess::run_times;
 use crate::check::RunHistory;
 use crate::check::claims::{Checked, check_claims, check_registers};
+use crate::check::invariants::DURABILITY;
 use crate::check::long::Long;
 use crate::config::plan::Plan;
 use crate::config::unpromised_by;
@@ -171,7 +172,7 @@ impl<'a> Run<'a> {
     }
 
     fn options(&self, args: &CheckArgs) -> CheckOptions {
-        args.options().for_run(self.times)
+        args.options().for_run(self.times.clone())
     }
 
     /// The position of the read mode that the options select.
@@ -216,10 +217,15 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The position of the first violated claim, or else of the first undecided one.
+/// The position of a lost write or the first violated claim, or else of the first undecided one.
 fn first_not_valid(checked: &Checked) -> Option<usize> {
     let with = |verdict| checked.claims.iter().position(|claim| claim.verdict == verdict);
-    with(ClaimVerdict::Invalid).or_else(|| with(ClaimVerdict::Unknown))
+    let loss = checked
+        .claims
+        .iter()
+        .position(|claim| DURABILITY.is_subject_of(claim));
+    loss.or_else(|| with(ClaimVerdict::Invalid))
+        .or_else(|| with(ClaimVerdict::Unknown))
 }
 
 #[cfg(test)]

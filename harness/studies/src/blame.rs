@@ -20,7 +20,9 @@ pub(crate) fn is_of_updates(claim: &Claim, results: &RunResults) -> bool {
     use AnomalyClass as A;
     let finding = results.assessment.confirmed().find(|it| it.is_about(claim));
     match class(claim) {
-        _ if claim.read_mode == invariants::NUMBERING.of => true,
+        _ if claim.read_mode == invariants::NUMBERING.of || invariants::DURABILITY.is_subject_of(claim) => {
+            true
+        }
         Some(
             A::AbortedRead
             | A::DoubleCas

@@ -11,7 +11,7 @@
 //! | Reads of any earlier key | Data that one node lacks, while that node serves it |
 //! | Compare-and-sets from an outdated value | Conditions that the server ignores |
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use serde_json::{Map, Value as Json};
 use splitbrain_checker::history::{Action, Key, Outcome, Value};
@@ -35,6 +35,8 @@ const OVERTAKEN: u8 = 2;
 const UPDATES_PER_ATTEMPT: u8 = 8;
 /// The most updates without an outcome that are followed up.
 const PENDING_MAX: usize = 64;
+/// The most keys that are preserved. Each is replaced by a new one, which adds to the final reads.
+const PRESERVED_MAX: usize = 32;
 
 /// The generator of the register workload for a run that does not specify its keys. Every written value is unique.
 ///
@@ -52,6 +54,7 @@ pub fn default_load(weights: Weights, seed: u64) -> Box<dyn OpGenerator> {
         uncontended: None,
         pending: VecDeque::new(),
         stalled: VecDeque::new(),
+        preserved: BTreeSet::new(),
         interruption: None,
         last_value: 0,
     })
@@ -75,6 +78,8 @@ struct DefaultLoad {
     /// The compare-and-sets that timed out, and whose keys have shown no later value: each key and new value, with the number of
     /// updates that were acknowledged since the last attempt to overwrite it.
     stalled: VecDeque<(Key, Value, u8)>,
+    /// The keys that are not updated again.
+    preserved: BTreeSet<Key>,
     interruption: Option<Interruption>,
     last_value: i64,
 }
@@ -156,6 +161,11 @@ impl DefaultLoad {
 
     /// A compare-and-set, or a write if there is no value to compare with.
     fn update(&mut self, key: Key, from: Option<Value>) -> Request {
+        // It may have been chosen as the follow-up to an earlier update.
+        if self.preserved.contains(&key) {
+            let key = self.contend();
+            return self.update(key, from.and(self.keys[key.0 as usize].value));
+        }
         self.last_value += 1;
         let value = Value(self.last_value);
         let action = from.map_or(Action::Write { value }, |from| Action::Cas { from, to: value });
@@ -305,6 +315,16 @@ impl OpGenerator for DefaultLoad {
         }
     }
 
+    fn preserve(&mut self, key: Key) {
+        if self.preserved.len() == PRESERVED_MAX || !self.preserved.insert(key) {
+            return;
+        }
+        self.reusable.retain(|it| *it != key);
+        if let Some(index) = self.contended.iter().position(|(it, _)| *it == key) {
+            self.contended[index] = (self.new_key(true), 0);
+        }
+    }
+
     fn expect_interruption(&mut self, interruption: Option<Interruption>) {
         self.interruption = interruption;
     }
@@ -326,6 +346,20 @@ mod tests {
 
     use super::*;
     use crate::Mix;
+
+    #[test]
+    fn a_preserved_key_is_still_read_but_never_updated() {
+        let (_, mut generator) = drive(1, 200);
+        let preserved = Vec::from_iter(generator.final_keys().into_iter().take(PRESERVED_MAX));
+        preserved.iter().for_each(|key| generator.preserve(*key));
+        let requests = (0..2_000).map(|_| generator.next(Thread(0), false).as_register().unwrap());
+        let actions = Vec::from_iter(
+            requests
+                .filter(|it| preserved.contains(&it.key))
+                .map(|it| it.action),
+        );
+        assert!(!actions.is_empty() && actions.iter().all(|it| *it == Action::Read));
+    }
 
     /// Sends requests to a correct store, every other one from a reader.
     fn drive(seed: u64, requests: usize) -> (Vec<Completion>, Box<dyn OpGenerator>) {

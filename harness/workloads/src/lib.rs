@@ -20,6 +20,7 @@
 
 mod arrivals;
 mod default_load;
+mod doubts;
 mod mix;
 pub mod observations;
 pub mod ops;
@@ -30,6 +31,7 @@ pub mod units;
 
 pub use arrivals::{Arrivals, Spacing};
 pub use default_load::default_load;
+pub use doubts::Doubts;
 pub use mix::{KeyDistribution, Mix, MixError, Weights};
 pub use ops::{OpGenerator, Ops};
 pub use placement::{Layout, Placement};

@@ -40,7 +40,7 @@ pub fn comparison_page(comparison: &Comparison) -> String {
             .settings
             .iter()
             .enumerate()
-            .map(|(number, setting)| SettingView::new(number, setting))
+            .map(|(number, setting)| SettingView::new(number, setting, comparison))
             .collect(),
         untested: comparison.untested(),
         runs: (comparison.runs.iter())
@@ -83,6 +83,14 @@ fn title(comparison: &Comparison) -> String {
     format!("{who} · workload {}", comparison.workload)
 }
 
+fn lost(writes: u64, comparison: &Comparison) -> String {
+    match writes {
+        0 if comparison.may_have_lost_writes() => "unknown".to_owned(),
+        0 => "0".to_owned(),
+        _ => format!("≥ {}", count(writes)),
+    }
+}
+
 fn facts(comparison: &Comparison) -> Vec<Fact> {
     let fact = |name, value, more| Fact { name, value, more };
     let runs = &comparison.runs;
@@ -97,7 +105,7 @@ fn facts(comparison: &Comparison) -> Vec<Fact> {
     let writes = match comparison.tells_staleness() {
         true => fact(
             "Writes lost",
-            count(updates().map(|updates| updates.lost).sum()),
+            lost(updates().map(|updates| updates.lost).sum(), comparison),
             format!("of {acknowledged} acknowledged"),
         ),
         false => fact("Writes", acknowledged, "acknowledged".into()),
@@ -141,7 +149,7 @@ struct SettingView<'a> {
 }
 
 impl<'a> SettingView<'a> {
-    fn new(number: usize, setting: &'a Setting) -> Self {
+    fn new(number: usize, setting: &'a Setting, comparison: &Comparison) -> Self {
         let view = |row| RowView::new(row, row.clients_moved);
         let rows: Vec<RowView<'_>> = setting.rows.iter().map(view).collect();
         Self {
@@ -151,7 +159,11 @@ impl<'a> SettingView<'a> {
             is_overloaded: setting.rows.iter().any(|row| row.overloaded),
             has_examples: rows.iter().any(|row| !row.examples.is_empty()),
             rows,
-            updates: setting.updates.iter().map(UpdatesRow::new).collect(),
+            updates: setting
+                .updates
+                .iter()
+                .map(|it| UpdatesRow::new(it, comparison))
+                .collect(),
             plots: comparison_plots(setting).into_iter().map(PlotView::new).collect(),
         }
     }
@@ -306,12 +318,12 @@ struct UpdatesRow<'a> {
 }
 
 impl<'a> UpdatesRow<'a> {
-    fn new(updates: &'a Updates) -> Self {
+    fn new(updates: &'a Updates, comparison: &Comparison) -> Self {
         let ms = [updates.latency_ms.p50, updates.latency_ms.p99];
         Self {
             updates,
             acknowledged: count(updates.acknowledged),
-            lost: count(updates.lost),
+            lost: lost(updates.lost, comparison),
             latency: ms.map(|ms| latency(ms, updates.acknowledged)),
             available: shares(&updates.availability),
         }

@@ -6,7 +6,7 @@ use std::ops::Add;
 use serde::{Deserialize, Serialize};
 
 use super::scenarios::Scenario;
-use crate::assessment::Assessment;
+use crate::assessment::{Assessment, FindingKind, MissedWrites};
 use crate::counterexample::selection;
 use crate::format::plural;
 use crate::migrate;
@@ -76,6 +76,18 @@ pub struct SystemResult {
 }
 
 impl Comparison {
+    /// Whether a violation may have a lost write as its cause. A count of 0 lost writes then means nothing.
+    #[must_use]
+    pub fn may_have_lost_writes(&self) -> bool {
+        let mut findings = self.assessments.values().flat_map(|it| &it.findings);
+        match self.assessments.is_empty() {
+            true => self.verdict == RunVerdict::Violation,
+            false => findings.any(|it| {
+                it.kind == FindingKind::Violation && it.missed_writes != Some(MissedWrites::Survived)
+            }),
+        }
+    }
+
     /// Parses `comparison.json`.
     ///
     /// # Errors
@@ -224,12 +236,10 @@ pub struct Updates {
     pub contestant: String,
     /// Updates that were acknowledged.
     pub acknowledged: u64,
-    /// How many of them were cas. Most losses show by what a later cas found.
+    /// How many of them were cas.
     #[serde(default)]
     pub ok_cas: u64,
-    /// A lower bound on the number of lost acknowledged updates. An update is proven lost if a later cas
-    /// found an older value, another update took its position in the system's order, or every node finally
-    /// returned an older value. It is 0 for workloads without registers, where a loss violates a claim
+    /// How many of them are proved to be lost. It is 0 for workloads without registers, where a loss violates a claim
     /// instead.
     pub lost: u64,
     /// The evidence for the first lost update, in a sentence.

@@ -209,18 +209,12 @@ fn writes(comparison: &Comparison) -> Option<Sentence> {
     let updates = || comparison.settings.iter().flat_map(|setting| &setting.updates);
     let acknowledged: u64 = updates().map(|updates| updates.acknowledged).sum();
     let lost: u64 = updates().map(|updates| updates.lost).sum();
-    let cas: u64 = updates().map(|updates| updates.ok_cas).sum();
     let of = format!("{} acknowledged writes", count(acknowledged));
-    // The figures omit the scenarios and the run that measures the failover time.
-    let mut findings = comparison.assessments.values().flat_map(|it| &it.findings);
-    let has_other_loss = findings.any(|it| it.missed_writes == Some(crate::assessment::MissedWrites::Lost));
-    let text = match (acknowledged, lost, cas) {
-        (0, ..) => return None,
-        // Most losses show by what a cas finds.
-        (_, 0, 0) => return None,
-        (_, 0, _) if has_other_loss => return None,
-        (_, 0, _) => format!("none of {of} was found to be lost."),
-        (_, lost, _) => format!("{} of {of} were lost.", count(lost)),
+    let text = match lost {
+        // Without a cas, the loss of a write that is then overwritten has no witness.
+        0 if updates().all(|it| it.ok_cas == 0) || comparison.may_have_lost_writes() => return None,
+        0 => format!("none of {of} was found to be lost."),
+        _ => format!("at least {} of {of} were lost.", count(lost)),
     };
     let lead = if lost > 0 { "Lost writes:" } else { "Writes:" };
     Some(Sentence { lead, text })

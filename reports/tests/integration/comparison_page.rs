@@ -416,7 +416,7 @@ fn the_summary_states_guarantees_and_costs() {
             "Claims violated: raft (follower-local). Median read latency: 300 µs.",
             "No stale reads observed: raft (read-index). Median read latency: 2.1 to 4 ms.",
             "In a minority partition, nodes served weaker reads 0 % of the time and writes 0 %.",
-            "Lost writes: 2 of 24,690 acknowledged writes were lost.",
+            "Lost writes: at least 2 of 24,690 acknowledged writes were lost.",
         ]
     );
     // Without cuts or cas there is nothing to say of them.

@@ -1,17 +1,12 @@
 //! Turns checked claims into findings.
 
+use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_checker::history::{Action, History, Op, Outcome};
-use splitbrain_checker::lost_writes::{Lost, missed};
 use splitbrain_reports::assessment::{Finding, FindingKind, MissedWrites};
-use splitbrain_reports::results::{Claim, ClaimVerdict, JOINT, ViolatedRule};
+use splitbrain_reports::results::{Claim, ClaimVerdict, ViolatedRule};
 
 use crate::check::invariants::{AVAILABILITY, RECOVERY};
 use crate::output;
-
-/// Fewer missed writes may all have been overwritten before anything could observe them again.
-const MISSED_WRITES_MIN: u64 = 15;
-/// The same for writes that a node missed although it did not lag behind.
-const SKIPPED_WRITES_MIN: u64 = 3;
 
 /// The finding for a violated claim.
 pub(crate) fn of_claim(claim: &Claim) -> Finding {
@@ -23,6 +18,8 @@ pub(crate) fn of_claim(claim: &Claim) -> Finding {
     if RECOVERY.is_subject_of(claim) || AVAILABILITY.is_subject_of(claim) {
         finding.kind = FindingKind::Liveness;
     }
+    let is_loss = claim.anomaly.as_deref() == Some(AnomalyClass::LostWrite.name());
+    finding.missed_writes = is_loss.then_some(MissedWrites::Lost);
     finding
 }
 
@@ -53,41 +50,8 @@ pub(crate) fn of_claims(claims: &[Claim]) -> Vec<Finding> {
         .collect()
 }
 
-/// What became of the writes that the reads of these read modes missed, if the history shows that.
-pub(crate) fn missed_writes(history: &History, read_modes: &str) -> Option<MissedWrites> {
-    let names: Vec<&str> = read_modes.split(JOINT).collect();
-    let modes: Vec<bool> = history
-        .read_modes
-        .iter()
-        .map(|it| names.contains(&it.as_str()))
-        .collect();
-    let is_checked = |op: &Op| {
-        op.read_mode
-            .is_some_and(|mode| modes.get(usize::from(mode.0)) == Some(&true))
-    };
-    let missed = missed(history, is_checked);
-    match missed.observed_later {
-        0 => (missed.skipped >= SKIPPED_WRITES_MIN || missed.writes >= MISSED_WRITES_MIN)
-            .then_some(MissedWrites::Lost),
-        _ => Some(MissedWrites::Survived),
-    }
-}
-
-/// Makes a violation report the lost writes of its run, because the first anomaly that a checker finds is often only a symptom of
-/// them. It may also precede the fault that lost them, so the finding is no earlier than the first loss.
-pub(crate) fn add_loss(finding: &mut Finding, loss: &Lost) {
-    let sentence = match loss.lost {
-        0 => return,
-        1 => "at least 1 acknowledged write was lost; ".to_owned(),
-        count => format!("at least {count} acknowledged writes were lost; "),
-    };
-    finding.summary.insert_str(0, &sentence);
-    finding.missed_writes = Some(MissedWrites::Lost);
-    finding.time_ns = finding.time_ns.max(loss.first_ns);
-}
-
 /// A sentence if a read returned the value of an indeterminate update that had been seen and then replaced. A retry that
-/// applies an update twice looks like a loss of the write in between.
+/// applies an update twice looks like a loss of the write in between. The second application would have another version.
 pub(crate) fn possible_repetition(history: &History, read: &Op) -> Option<String> {
     let value = read.observed??;
     let of_key = || history.ops.iter().filter(|op| op.key == read.key);
@@ -97,10 +61,14 @@ pub(crate) fn possible_repetition(history: &History, read: &Op) -> Option<String
     let update = updates
         .next()
         .filter(|op| op.outcome == Outcome::Info && updates.next().is_none())?;
-    let seen_ns = of_key()
+    let first = of_key()
         .filter(|op| op.observed == read.observed)
-        .map(Op::end_ns)
-        .min()?;
+        .min_by_key(|op| op.end_ns())?;
+    let seen_ns = first
+        .version
+        .filter(|it| it.0 > 0)
+        .is_none_or(|it| Some(it) < read.version)
+        .then(|| first.end_ns())?;
     let replaces_it =
         |op: &Op| op.action != Action::Read && op.outcome == Outcome::Ok && op.invoked_ns > seen_ns;
     of_key().find(|op| replaces_it(op) && op.end_ns() < read.invoked_ns)?;
@@ -118,25 +86,6 @@ mod tests {
     use splitbrain_checker::history::{Key, ProcessId, Value};
 
     use super::*;
-
-    #[test]
-    fn a_stale_read_before_a_loss_has_the_time_of_the_loss() {
-        let mut finding = Finding::new(FindingKind::Violation, "read", "linearizable", "a stale read");
-        let mut loss = Lost::default();
-        finding.time_ns = Some(10);
-        add_loss(&mut finding, &loss);
-        assert_eq!((finding.time_ns, finding.missed_writes), (Some(10), None));
-        (loss.lost, loss.first_ns) = (2, Some(50));
-        add_loss(&mut finding, &loss);
-        assert_eq!(
-            (finding.time_ns, finding.missed_writes),
-            (Some(50), Some(MissedWrites::Lost))
-        );
-        assert_eq!(
-            finding.summary,
-            "at least 2 acknowledged writes were lost; a stale read"
-        );
-    }
 
     #[test]
     fn only_an_indeterminate_update_that_returns_suggests_a_repetition() {

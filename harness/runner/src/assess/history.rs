@@ -4,13 +4,13 @@ use std::io::BufRead as _;
 use std::time::{Duration, Instant};
 
 use splitbrain_check::{CheckOptions, Operations, RunTimes};
-use splitbrain_checker::history::{History, Op, Problem, ReadError, VersionScope};
-use splitbrain_checker::lost_writes::{Lost, lost};
-use splitbrain_checker::versions::Ordered;
+use splitbrain_checker::history::{Problem, ReadError};
+use splitbrain_checker::lost_writes::{FaultTimes, Restart};
+use splitbrain_nemesis::schedule::FaultKind;
 use splitbrain_reports::results::{FaultRecord, OpCounts};
 
 use super::rules::served::count_quiet_ops;
-use crate::check::anomaly_names::claims_the_newest;
+use super::survivors::Survivors;
 use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
@@ -40,9 +40,8 @@ pub(super) struct Examined {
     pub(super) events: u64,
     /// Why not all of the history was checked.
     pub(super) shortage: Option<String>,
-    versions: Option<VersionScope>,
-    /// The acknowledged writes of registers that were lost, if they were counted in parts.
-    lost: Option<Lost>,
+    /// The missed writes that survived, if a claim may be violated.
+    pub(super) survivors: Survivors,
     last_invocation_ns: u64,
 }
 
@@ -64,7 +63,6 @@ pub(super) fn examine(
         ),
         checked: Checked::empty(plan),
         events: count_events(plan, directory),
-        versions: plan.versions()?,
         ..Examined::default()
     };
     (examined.served.unsent, examined.served.has_standbys) = (facts.load.unsent as usize, facts.has_standbys);
@@ -109,6 +107,33 @@ fn times(facts: &Facts) -> RunTimes {
     RunTimes {
         load_end_ns: facts.load_end_ns,
         final_state_ns: facts.final_reads.as_ref().and_then(|it| it.final_state_ns),
+        faults: fault_times(facts),
+    }
+}
+
+fn fault_times(facts: &Facts) -> FaultTimes {
+    use FaultKind::{Clock, Drift, Pause, SlowCpu, SlowDisk, Stall};
+    let restart = |fault: &FaultRecord| {
+        let kind = fault.kind.parse().ok();
+        let keeps_processes = |kind: FaultKind| {
+            kind.strikes_the_network() || matches!(kind, Clock | Drift | Pause | SlowCpu | SlowDisk | Stall)
+        };
+        (!kind.is_some_and(keeps_processes)).then(|| Restart {
+            // The other types, such as actions, may affect any node.
+            nodes: kind.is_some_and(FaultKind::restarts).then(|| fault.nodes.clone()),
+            period_ns: fault.felt_ns(),
+        })
+    };
+    // The times of exits are not recorded.
+    let has_exits = !(facts.crashes.is_empty() && facts.teardown.exits.is_empty());
+    let exits = has_exits.then_some(Restart {
+        nodes: None,
+        period_ns: 0..u64::MAX,
+    });
+    let ends = facts.faults.values().map(|it| it.felt_ns().end);
+    FaultTimes {
+        healed_ns: ends.max().unwrap_or(0),
+        restarts: facts.faults.values().filter_map(restart).chain(exits).collect(),
     }
 }
 
@@ -140,7 +165,7 @@ impl Examined {
             let started = Instant::now();
             let outcome = long.check(&limits(plan, facts), &mut |part| {
                 self.count(&part.operations, load_end_ns, &faults);
-                self.count_lost_writes(plan, part);
+                self.survivors.add(plan, part, &times(facts));
             });
             let outcome = outcome.map_err(unchecked)?;
             self.shortage = match outcome.is_out_of_memory() {
@@ -173,6 +198,9 @@ impl Examined {
             None => check_claims(plan, &self.run, &limits(plan, facts)).map_err(unchecked)?,
         };
         self.check_time = started.elapsed();
+        if self.checked.counterexample.is_some() {
+            self.survivors.add(plan, &self.run, &times(facts));
+        }
         Ok(())
     }
 
@@ -187,17 +215,6 @@ impl Examined {
             .iter()
             .map(|op| op.invoked_ns)
             .fold(self.last_invocation_ns, u64::max);
-    }
-
-    fn count_lost_writes(&mut self, plan: &Plan, part: &RunHistory<'_>) {
-        if let Some(part) = part.registers() {
-            let (more, all) = (
-                self.find_lost_writes(plan, part),
-                self.lost.get_or_insert_default(),
-            );
-            all.lost += more.lost;
-            all.first_ns = all.first_ns.into_iter().chain(more.first_ns).min();
-        }
     }
 
     fn complete(&mut self, plan: &Plan, facts: &Facts) {
@@ -234,20 +251,6 @@ impl Examined {
     /// Whether the run had clients, and their whole history was read.
     pub(super) fn covers_clients(&self, plan: &Plan) -> bool {
         !plan.is_driverless() && self.shortage.is_none()
-    }
-
-    /// The acknowledged writes of registers that were lost.
-    pub(super) fn lost_writes(&self, plan: &Plan) -> Lost {
-        let of_all = || Some(self.find_lost_writes(plan, self.run.registers()?));
-        self.lost.clone().or_else(of_all).unwrap_or_default()
-    }
-
-    fn find_lost_writes(&self, plan: &Plan, history: &History) -> Lost {
-        let Ordered {
-            history, versions, ..
-        } = Ordered::new(history, self.versions, plan.has_exact_versions());
-        let is_witness = |op: &Op| claims_the_newest(&plan.read_modes, op);
-        lost(&history, versions.unwrap_or(VersionScope::None), is_witness)
     }
 }
 

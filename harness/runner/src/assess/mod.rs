@@ -22,6 +22,7 @@ mod recording;
 mod results;
 mod rules;
 pub mod stored;
+mod survivors;
 #[cfg(test)]
 mod tests;
 

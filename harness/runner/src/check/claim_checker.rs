@@ -1,7 +1,8 @@
 //! What checking a claim needs to know about the representation of a history.
 
-use splitbrain_check::{CheckOptions, Outcome};
+use splitbrain_check::{CheckOptions, Outcome, RunTimes};
 use splitbrain_checker::history::VersionScope;
+use splitbrain_checker::lost_writes::Circumstances;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
 use crate::config::plan::JudgedMode;
@@ -10,7 +11,7 @@ use crate::failure::Result;
 /// What is known about the run of a history.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
-    /// Its read modes and their claims. Without them, no violation is named a lost write.
+    /// Its read modes and their claims.
     pub modes: &'a [JudgedMode],
     /// The scope of the system's versions, if that is known.
     pub versions: Option<VersionScope>,
@@ -20,6 +21,19 @@ pub struct Context<'a> {
     pub has_clock_faults: bool,
     /// Whether the run has ended.
     pub is_complete: bool,
+}
+
+impl Context<'_> {
+    /// What decides whether the writes of its registers were lost. `versions` is the scope in which their versions are ordered.
+    #[must_use]
+    pub fn circumstances(&self, versions: Option<VersionScope>, times: &RunTimes) -> Circumstances {
+        Circumstances {
+            versions: versions.unwrap_or(VersionScope::None),
+            is_linearizable: self.modes.iter().map(JudgedMode::is_linearizable).collect(),
+            load_end_ns: times.load_end_ns,
+            faults: times.faults.clone(),
+        }
+    }
 }
 
 /// Checks claims on one history. `modes` selects the reads of these read modes, and all updates. Omitting reads is sound, because an
@@ -46,8 +60,8 @@ pub trait ClaimChecker {
     /// Adds what else is known about these modes, such as staleness and the strongest model that held.
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions);
 
-    /// A violation of what every system guarantees, whatever its read modes claim.
-    fn invariant_violation(&self, _system: &str, _limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
-        None
+    /// The violations of what every system guarantees, whatever its read modes claim.
+    fn invariant_violations(&self, _system: &str, _limits: &CheckOptions) -> Vec<(Claim, Counterexample)> {
+        Vec::new()
     }
 }

@@ -9,6 +9,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, JOINT, La
 
 use super::RunHistory;
 use super::claim_checker::{ClaimChecker, Context};
+use super::invariants::DURABILITY;
 use super::register_claims::RegisterClaims;
 use crate::config::plan::{JudgedMode, Plan};
 use crate::failure::Result;
@@ -18,7 +19,7 @@ use crate::failure::Result;
 pub struct Checked {
     /// One for each read mode. Then one for each claim that modes violate only together, and for each violated invariant.
     pub claims: Vec<Claim>,
-    /// The counterexample of the first violated claim.
+    /// The counterexample of a lost write, or else of the first violated claim.
     pub counterexample: Option<Counterexample>,
     /// The outcome of each claim, with its explanation. Claims that were merged from parts, or recorded, have none.
     pub outcomes: Vec<Outcome>,
@@ -156,8 +157,16 @@ pub(super) fn check_claims_with(
             }
         }
     }
-    let invariant = checker.invariant_violation(&plan.system, limits);
-    let invariant = invariant.map(|(claim, found)| {
+    let invariant = checker.invariant_violations(&plan.system, limits);
+    // A lost write explains the other violations.
+    let loss = invariant
+        .iter()
+        .find(|(claim, _)| DURABILITY.is_subject_of(claim));
+    let mut checked = Checked {
+        counterexample: loss.map(|(_, found)| found.clone()),
+        ..Checked::default()
+    };
+    let invariant = invariant.into_iter().map(|(claim, found)| {
         let outcome = Outcome {
             counterexample: Some(found),
             anomaly: claim.anomaly.clone(),
@@ -165,7 +174,6 @@ pub(super) fn check_claims_with(
         };
         (claim, outcome)
     });
-    let mut checked = Checked::default();
     for (claim, outcome) in by_mode.into_values().chain(joint).chain(invariant) {
         checked.claims.push(claim);
         checked.counterexample = checked.counterexample.or_else(|| outcome.counterexample.clone());
@@ -439,6 +447,7 @@ mod tests {
         let limits = run_options(plan.check_time_limit).for_run(splitbrain_check::RunTimes {
             load_end_ns: Some(load_end_ns),
             final_state_ns: None,
+            ..Default::default()
         });
         let checked = check_claims(&plan, &RunHistory::of_registers(history), &limits).unwrap();
         let figures = &checked.claims[1].staleness;

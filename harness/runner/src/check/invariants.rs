@@ -8,6 +8,8 @@ use splitbrain_reports::results::{
     Claim, ClaimVerdict, Counterexample, CounterexampleOp, LatencyMs, StalenessFigures,
 };
 
+use crate::output::DURABILITY_SUBJECT;
+
 /// A claim about a whole cluster.
 pub struct Rule {
     /// What stands in place of a read mode: `numbering is not unique`.
@@ -26,10 +28,10 @@ pub const NUMBERING: Rule = Rule {
 };
 
 /// Acknowledged writes of registers survive, whatever the read modes claim.
-pub(crate) const DURABILITY: Rule = Rule {
-    of: "durability",
+pub const DURABILITY: Rule = Rule {
+    of: DURABILITY_SUBJECT,
     claim: "complete",
-    promise: "every acknowledged write, or a later one, is in some final read",
+    promise: "no acknowledged write is lost",
     anomaly: "lost-write",
 };
 
@@ -78,7 +80,8 @@ pub const RULES: [Rule; 5] = [NUMBERING, DURABILITY, REPLICATION, RECOVERY, AVAI
 
 impl Rule {
     /// Whether a claim is this rule. A read mode may have the same name.
-    pub(crate) fn is_subject_of(&self, claim: &Claim) -> bool {
+    #[must_use]
+    pub fn is_subject_of(&self, claim: &Claim) -> bool {
         claim.read_mode == self.of && claim.claim == self.claim
     }
 

@@ -116,7 +116,11 @@ impl<'a> Long<'a> {
     pub fn check(&self, limits: &CheckOptions, each: &mut dyn FnMut(&RunHistory<'_>)) -> Result<Outcome> {
         let Some(streamed) = &self.streamed else {
             let parts = Parts {
-                load_end_ns: limits.run.and_then(|run| run.load_end_ns).unwrap_or(u64::MAX),
+                load_end_ns: limits
+                    .run
+                    .as_ref()
+                    .and_then(|run| run.load_end_ns)
+                    .unwrap_or(u64::MAX),
                 ..Parts::new(self.plan, self.file, self.ops)
             };
             return Ok(self.complete(parts.check(Some(limits), &[], each)?, limits));

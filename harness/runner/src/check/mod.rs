@@ -1,6 +1,5 @@
 //! Checks the history of a run against the claims of its read modes. [`splitbrain_check::check`] decides each claim.
 
-pub mod anomaly_names;
 pub(crate) mod availability;
 mod call_claims;
 pub mod claim_checker;

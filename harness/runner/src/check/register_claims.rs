@@ -1,16 +1,16 @@
 //! Checks claims on the compact history of registers.
 
 use splitbrain_check::{
-    CheckOptions, Input, Operations, Outcome, Registers, check, counterexample, held_over,
+    CheckOptions, Input, Naming, Operations, Outcome, Registers, check, counterexample, held_over,
 };
 use splitbrain_checker::consistency::{Consistency, FinalState, Models};
 use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_checker::history::{Action, History, VersionScope};
+use splitbrain_checker::history::{Action, History};
+use splitbrain_checker::lost_writes::{Circumstances, LostWrites};
 use splitbrain_checker::staleness::staleness;
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample};
 
-use super::anomaly_names::naming;
 use super::claim_checker::{ClaimChecker, Context};
 use super::invariants::{DURABILITY, judge_numbering};
 use super::results;
@@ -55,23 +55,34 @@ impl<'a> RegisterClaims<'a> {
         })
     }
 
-    /// What the final reads show, if the run has waited for its registers to converge.
-    fn final_state<'p>(&self, part: &'p History, limits: &CheckOptions) -> Option<FinalState<'p>> {
-        let versions = self.ordered.versions.unwrap_or(VersionScope::None);
-        Some(FinalState::new(part, versions, limits.run?.final_state_ns?))
+    /// `None` while the run is in progress, because a write may still reappear.
+    fn circumstances(&self, limits: &CheckOptions) -> Option<Circumstances> {
+        let times = limits
+            .run
+            .as_ref()
+            .filter(|_| self.context.is_complete && !self.context.modes.is_empty())?;
+        Some(self.context.circumstances(self.ordered.versions, times))
     }
 
-    /// A lost write that no claim has reported.
+    /// A lost write. A read mode that claims convergence reports by itself what the final reads lack after the wait for that.
     fn check_durability(&self, system: &str, limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
-        let mut claims = self
-            .context
-            .modes
-            .iter()
-            .filter_map(|mode| catalog::model(&mode.claim).ok());
-        claims
-            .all(|claim| !claim.implies(Consistency::Eventual))
-            .then_some(())?;
-        let lost = self.final_state(&self.ordered.history, limits)?.losses().next()?;
+        let (history, run) = (&*self.ordered.history, self.circumstances(limits)?);
+        let after_convergence = || {
+            let mut claims = self
+                .context
+                .modes
+                .iter()
+                .filter_map(|mode| catalog::model(&mode.claim).ok());
+            let from_ns = limits
+                .run
+                .as_ref()?
+                .final_state_ns
+                .filter(|_| claims.all(|claim| !claim.implies(Consistency::Eventual)))?;
+            FinalState::new(history, run.versions, from_ns).losses().next()
+        };
+        let lost = LostWrites::find(history, &run)
+            .counterexample()
+            .or_else(after_convergence)?;
         let found = Counterexample {
             model: DURABILITY.claim.to_owned(),
             ..counterexample::of_registers(&lost, DURABILITY.of, Consistency::Eventual)
@@ -92,9 +103,11 @@ impl<'a> RegisterClaims<'a> {
 impl ClaimChecker for RegisterClaims<'_> {
     fn check(&self, claim: &str, modes: &[usize], limits: &CheckOptions) -> Result<Outcome> {
         let (model, part) = (catalog::model(claim)?, self.part(modes));
-        let naming = naming(&self.ordered.history, self.ordered.versions, self.context.modes);
+        let naming = self
+            .circumstances(limits)
+            .map(|run| Naming::new(&self.ordered.history, run));
         let registers = Registers {
-            naming: Some(&naming),
+            naming: naming.as_ref(),
             ..Registers::new(&part, self.ordered.versions)
         };
         // Each check of registers has the whole time limit.
@@ -143,14 +156,17 @@ impl ClaimChecker for RegisterClaims<'_> {
         }
     }
 
-    fn invariant_violation(&self, system: &str, limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
+    fn invariant_violations(&self, system: &str, limits: &CheckOptions) -> Vec<(Claim, Counterexample)> {
         let Context {
             is_user_system,
             versions,
             ..
         } = self.context;
-        judge_numbering(system, is_user_system, self.recorded, versions)
-            .or_else(|| self.check_durability(system, limits))
+        let numbering = judge_numbering(system, is_user_system, self.recorded, versions);
+        self.check_durability(system, limits)
+            .into_iter()
+            .chain(numbering)
+            .collect()
     }
 }
 

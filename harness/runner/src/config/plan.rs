@@ -254,6 +254,11 @@ pub struct JudgedMode {
 }
 
 impl JudgedMode {
+    /// Whether it claims linearizability.
+    pub(crate) fn is_linearizable(&self) -> bool {
+        self.claim == Consistency::Linearizable.name()
+    }
+
     /// Whether it claims a session guarantee that a client keeps when it changes servers.
     pub(crate) fn claims_sessions(&self) -> bool {
         !self.per_connection && self.claim.parse().is_ok_and(Consistency::is_session_model)

@@ -22,7 +22,7 @@ use crate::failure::Failure;
 use crate::history::{Event, Response};
 use crate::recording::Cause;
 use crate::workload::ops::{Effect, Mark, Op};
-use crate::workload::{Placement, Thread};
+use crate::workload::{self, Placement, Thread};
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
 /// microseconds would fill the history with failures.
@@ -288,6 +288,9 @@ impl Client {
             response: None,
         };
         let invoked_ns = load.pen.record(&event)?;
+        if let Some(request) = op.as_register() {
+            load.note_invocation(request, invoked_ns);
+        }
         let exchanged = match op.is_local() {
             true => {
                 let duration = load.generator().takes(op);
@@ -323,8 +326,20 @@ impl Client {
         if let Some(problem) = malformed {
             self.report_malformed(op, (node, completed_ns), &problem, failure);
         }
-        if let Some((convergence, request)) = load.convergence.get().zip(op.as_register()) {
-            convergence.record(request, node, invoked_ns..completed_ns, &response);
+        if let Some(request) = op.as_register() {
+            let (outcome, observed) = (response.outcome, response.answer.observed);
+            load.note_completion(
+                &workload::Completion {
+                    request,
+                    outcome,
+                    observed,
+                },
+                read_mode,
+                invoked_ns..completed_ns,
+            );
+            load.convergence
+                .get()
+                .inspect(|it| it.record(request, node, invoked_ns..completed_ns, &response));
         }
         if response.outcome == Outcome::Ok && !op.is_local() {
             load.served.count(op.kind(), read_mode, node, invoked_ns);

@@ -15,7 +15,7 @@ use super::{Client, Load, Movement, NodeSession, Pace, SessionSetup};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::config::catalog;
-use crate::config::plan::Plan;
+use crate::config::plan::{JudgedMode, Plan};
 use crate::config::profile::Profile;
 use crate::failure::{Failure, Result};
 use crate::history::Pen;
@@ -70,6 +70,10 @@ impl Load {
         }
         if let Some(convergence) = Convergence::of(plan)? {
             load.convergence.get_or_init(|| convergence);
+        }
+        if plan.has_default_load() {
+            let is_linearizable = plan.read_modes.iter().map(JudgedMode::is_linearizable).collect();
+            load.doubts.get_or_init(|| (is_linearizable, Mutex::default()));
         }
         load.flood_rate.get_or_init(|| plan.options.flood_rate);
         Ok(load)

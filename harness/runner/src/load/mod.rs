@@ -1,5 +1,6 @@
 //! The load of a run: clients that invoke operations and record their outcomes.
 
+pub(crate) mod barrier;
 mod client;
 pub(crate) mod clients;
 mod convergence;

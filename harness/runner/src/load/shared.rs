@@ -1,5 +1,7 @@
 //! The state that all clients of a run share: the generator, the history, and the record of errors and service.
 
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use splitbrain_drivers::Completion;
@@ -16,8 +18,8 @@ use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
 use crate::history::Pen;
 use crate::recording::{Journal, Pending};
-use crate::workload::Thread;
 use crate::workload::ops::{Op, OpGenerator};
+use crate::workload::{self, Doubts, Thread};
 
 /// What all clients of a run share.
 pub struct Load {
@@ -34,6 +36,8 @@ pub struct Load {
     pub pace: Pace,
     /// The counts of ok operations.
     pub served: Served,
+    /// One more than the highest key of a register that has been used.
+    pub(super) next_key: AtomicU64,
     /// The first malformed response, described in a sentence.
     pub malformed: OnceLock<String>,
     pub(crate) errors: Errors,
@@ -42,6 +46,8 @@ pub struct Load {
     pub(crate) events: OnceLock<Events>,
     pub(super) flood_rate: OnceLock<Option<u32>>,
     pub(super) convergence: OnceLock<Convergence>,
+    /// Whether each read mode claims linearizability, and the recent updates, if the load can preserve keys.
+    pub(super) doubts: OnceLock<(Vec<bool>, Mutex<Doubts>)>,
     /// The faults, if writes avoid their nodes.
     pub(crate) avoided: OnceLock<Arc<Journal>>,
     /// The roles of the nodes, and which of them are in the cluster.
@@ -65,18 +71,51 @@ impl Load {
             late_decoder: OnceLock::new(),
             latencies: Mutex::new(Latencies::new(read_modes)),
             served: Served::new(read_modes, nodes.len()),
+            next_key: AtomicU64::new(0),
             malformed: OnceLock::new(),
             errors: Errors::default(),
             service: Service::new(nodes.len()),
             events: OnceLock::new(),
             flood_rate: OnceLock::new(),
             convergence: OnceLock::new(),
+            doubts: OnceLock::new(),
             avoided: OnceLock::new(),
             view: OnceLock::new(),
             nodes,
             concurrency,
             pen,
             pace,
+        }
+    }
+
+    /// Records the invocation of an operation on a register.
+    pub(super) fn note_invocation(&self, request: workload::Request, time_ns: u64) {
+        self.next_key.fetch_max(request.key.0 + 1, Ordering::Relaxed);
+        if let Some((_, doubts)) = self.doubts.get() {
+            doubts
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .invoked(request, time_ns);
+        }
+    }
+
+    /// Records its completion, and preserves its key if it missed a write. A weaker read mode may do that at any time.
+    pub(super) fn note_completion(
+        &self,
+        completion: &workload::Completion,
+        read_mode: usize,
+        period_ns: Range<u64>,
+    ) {
+        let Some((is_linearizable, doubts)) = self.doubts.get() else {
+            return;
+        };
+        let has_missed = doubts.lock().unwrap_or_else(PoisonError::into_inner).completed(
+            completion,
+            period_ns.start,
+            period_ns.end,
+        );
+        if has_missed && is_linearizable[read_mode] {
+            self.generator().preserve(completion.request.key);
         }
     }
 

@@ -25,7 +25,7 @@ pub(crate) use escape::is_unprintable;
 pub use escape::{markdown_block, markdown_code, markdown_text, printable};
 pub use normalize::normalized;
 pub(crate) use normalize::without_path_delimiters;
-pub use prose::{breaks, broken, counterexample, headline, reads_of, subject_of};
+pub use prose::{DURABILITY_SUBJECT, breaks, broken, counterexample, headline, reads_of, subject_of};
 pub use splitbrain_check::plural;
 pub use style::{claim_badge, claim_glyph, error_badge, results_badge, run_badge};
 pub(crate) use summary::summarize;

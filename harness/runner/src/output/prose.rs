@@ -78,6 +78,9 @@ pub fn reads_of(read_mode: &str) -> String {
     }
 }
 
+/// The subject of the claim that no acknowledged write is lost.
+pub const DURABILITY_SUBJECT: &str = "durability";
+
 /// Says that the reads of a mode violate a claim.
 #[must_use]
 pub fn breaks(read_mode: &str, claim: &str) -> String {
@@ -87,6 +90,7 @@ pub fn breaks(read_mode: &str, claim: &str) -> String {
         splitbrain_reports::assertions::SATISFIED => format!("{read_mode} failed"),
         EVENTUAL => format!("{subject} is not eventually consistent"),
         LEGAL => format!("{subject} has results that no order of the writes can produce"),
+        "complete" if read_mode == DURABILITY_SUBJECT => "the system is not durable".to_owned(),
         // Some read modes are named after their claim.
         model if model == read_mode => format!("read mode {model} violates its claim"),
         model => format!("{subject} {}", is_not(model)),
@@ -150,6 +154,7 @@ pub fn counterexample(example: &Counterexample, width: usize) -> String {
     let key = (example.shown_key()).map_or_else(String::new, |key| format!(": key {key}"));
     let heading = match example.model.as_str() {
         OWN_RULE => format!("{what} violates the workload's invariant{key}"),
+        "complete" if example.read_mode == DURABILITY_SUBJECT => format!("The system is not durable{key}"),
         model if example.read_mode.is_empty() => format!("{what} {}{key}", is_not(model)),
         "linearizable" => format!("{what} violates its claim (linearizability){key}"),
         model => format!("{what} violates its claim ({model}){key}"),

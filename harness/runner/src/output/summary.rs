@@ -156,8 +156,17 @@ fn claims(claims: &[Claim], has_staleness: bool, has_latencies: bool) -> Table {
             claim.strongest_held(),
         ];
         if has_staleness {
-            row.push(format!("{:.0}", claim.staleness.stale_per_million));
-            row.push(millis(claim.staleness.ms_behind_max));
+            let figures = [
+                format!("{:.0}", claim.staleness.stale_per_million),
+                millis(claim.staleness.ms_behind_max),
+            ];
+            row.extend(figures.map(|it| {
+                if claim.staleness.reads > 0 {
+                    it
+                } else {
+                    "–".to_owned()
+                }
+            }));
         }
         // A claim that is not about reads has no read latencies.
         let latency = |ms: f64| if ms > 0.0 { millis(ms) } else { "–".to_owned() };

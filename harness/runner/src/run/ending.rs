@@ -21,7 +21,7 @@ use crate::failure::Result;
 use crate::load::final_keys::FinalKeys;
 use crate::load::final_reads::{self, FinalReads};
 use crate::load::propagation::Propagation;
-use crate::load::{Client, Load};
+use crate::load::{Client, Load, barrier};
 use crate::recording::{self, Event, Recovery, Unserved};
 use crate::workload::Layout;
 
@@ -214,8 +214,8 @@ impl Stage {
         }
     }
 
-    /// Only reads from a recovered cluster distinguish a lost write from a stale read. The verdict does not depend on them, so this
-    /// waits for one failover at most.
+    /// Only reads from nodes that have caught up distinguish a lost write from a stale read. The verdict does not depend on them,
+    /// so each step waits for one failover at most.
     pub(super) async fn read_after_violation(
         &mut self,
         view: &View,
@@ -232,16 +232,18 @@ impl Stage {
         };
         let (members, has_crashed) = (self.members(), self.journal.has_crash());
         let reads = async {
-            if has_crashed || !view.converge(members, stall, &mut None).await.is_empty() {
-                return None;
+            if has_crashed {
+                return Ok(());
             }
+            // A node that has not converged is still asked, because it may have the write.
+            view.converge(members, stall, &mut None).await;
+            barrier::pass(&mut clients, Instant::now() + stall).await?;
             final_reads::run(&mut clients, keys, &nodes, limits)
                 .await
-                .err()
-                .map(|error| error.to_string())
+                .map(drop)
         };
         tokio::select! {
-            error = reads => error,
+            result = reads => result.err().map(|error| error.to_string()),
             _ = self.interrupted.wait_for(Option::is_some) => None,
         }
     }

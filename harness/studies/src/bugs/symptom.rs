@@ -22,7 +22,7 @@ pub(crate) enum Symptom {
     Updates,
     /// Reads miss writes that still exist.
     StaleReads { subject: String, rule: String },
-    /// Reads miss writes, too rarely to show which of the previous two it is. It matches both.
+    /// Reads miss writes, and no witness shows which of the previous two it is. It matches both.
     MissedWrites { subject: String, rule: String },
     /// Any other finding.
     Other {
@@ -107,18 +107,6 @@ impl Symptom {
                 message: finding.message.clone(),
             },
         }
-    }
-
-    /// Whether it is stale reads, and all violations of a run are reads that miss writes. If that run ended soon after
-    /// them, their writes seem to be lost.
-    pub(crate) fn may_seem_lost_in(&self, results: &RunResults) -> bool {
-        let mut violations = results
-            .assessment
-            .confirmed()
-            .filter(|it| it.kind == FindingKind::Violation);
-        self.reads().is_some()
-            && violations.all(misses_writes)
-            && !results.claims.iter().any(|claim| is_of_updates(claim, results))
     }
 
     /// The read mode and the claim of reads that miss writes.
@@ -316,11 +304,7 @@ fn class(finding: &Finding) -> Option<AnomalyClass> {
 }
 
 fn misses_writes(finding: &Finding) -> bool {
-    use AnomalyClass as A;
-    matches!(
-        class(finding),
-        Some(A::StaleRead | A::LostWrite | A::NonMonotonicReads | A::ConflictingOrder | A::NoLinearization)
-    )
+    class(finding).is_some_and(AnomalyClass::may_miss_writes)
 }
 
 impl fmt::Display for Symptom {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use splitbrain_check::{Input, OpKind, Operation, Operations, Registers, check};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{History, Outcome, ReadModeId, VersionScope};
-use splitbrain_checker::lost_writes::{Lost, lost};
+use splitbrain_checker::lost_writes::LostWrites;
 use splitbrain_checker::staleness::{Staleness, staleness};
 use splitbrain_checker::versions::Ordered;
 use splitbrain_reports::comparison::{Example, Outcome as CellOutcome, Row, Updates};
@@ -14,7 +14,9 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, Counterexample, LatencyMs
 use super::available::{Counts, NearCuts};
 use super::scenarios::{Column, Observation};
 use super::{example, joint};
-use crate::check::anomaly_names::claims_the_newest;
+use crate::assess::run_times;
+use crate::check::claims::context;
+use crate::check::invariants::DURABILITY;
 use crate::check::long::Long;
 use crate::check::sessions::{clients_moved, is_reportable};
 use crate::check::{RunHistory, results, run_options};
@@ -43,7 +45,9 @@ pub(super) struct Pool {
     latencies: Latencies,
     updates: Counts,
     ok_cas: u64,
-    lost: Lost,
+    acknowledged: u64,
+    lost: u64,
+    lost_reason: Option<String>,
     /// How many of its runs overloaded the host.
     pub(super) overloaded: usize,
 }
@@ -102,7 +106,9 @@ impl Pool {
             latencies: Latencies::new(modes + 1),
             updates: Counts::default(),
             ok_cas: 0,
-            lost: Lost::default(),
+            acknowledged: 0,
+            lost: 0,
+            lost_reason: None,
             overloaded: 0,
         }
     }
@@ -137,6 +143,8 @@ impl Pool {
         let (mut near_cuts, mut ok_reads) = (NearCuts::default(), vec![0; self.modes.len()]);
         let (mut versions, mut have_moved) = (VersionScope::default(), vec![false; self.modes.len()]);
         let load_end_ns = results.load_end_ns.unwrap_or(u64::MAX);
+        let loss = results.claims.iter().find(|it| DURABILITY.is_subject_of(it));
+        let (context, times, mut lost) = (context(test)?, run_times(folder)?, 0);
         let mut add_part = |part: &RunHistory<'_>| {
             let recorded = &part.operations;
             near_cuts.add(&cuts, recorded);
@@ -147,7 +155,8 @@ impl Pool {
             if let Some(registers) = part.registers() {
                 let ordered = Ordered::new(registers, scope, must_differ);
                 versions = ordered.versions.unwrap_or_default();
-                self.add_lost_writes(test, &ordered.history, versions);
+                let run = context.circumstances(ordered.versions, &times);
+                lost += loss.map_or(0, |_| LostWrites::find(&ordered.history, &run).count());
                 self.add_staleness(&ordered.history, &results.claims, load_end_ns, &example);
             }
         };
@@ -159,6 +168,12 @@ impl Pool {
                 .map_err(|error| Failure::Input(error.to_string())),
         }
         .map_err(|failure| Failure::host(failure.to_string()))?;
+        if let Some(loss) = loss {
+            // The wait for convergence proves one loss, and counts no others.
+            self.lost += lost.max(1);
+            self.lost_reason
+                .get_or_insert_with(|| format!("seed {}: {}", test.seed, loss.reason));
+        }
         let near_cuts = near_cuts.finish();
         self.updates
             .add(&cuts, &near_cuts, test.load.rate, |op| !op.is_read());
@@ -255,19 +270,8 @@ impl Pool {
                     .record(Some(kind), op.invoked_ns, op.invoked_ns, op.end_ns());
             }
         }
-        if !self.is_of_registers {
-            let is_update = |op: &&Operation| !op.is_read() && op.outcome == Outcome::Ok;
-            self.lost.acknowledged += history.ops.iter().filter(is_update).count() as u64;
-        }
-    }
-
-    /// Adds the acknowledged and the lost writes of registers, or of some of their keys.
-    fn add_lost_writes(&mut self, test: &Plan, history: &History, versions: VersionScope) {
-        let found = lost(history, versions, |op| claims_the_newest(&test.read_modes, op));
-        self.lost.acknowledged += found.acknowledged;
-        self.lost.lost += found.lost;
-        let with_seed = found.reason.map(|reason| format!("seed {}: {reason}", test.seed));
-        self.lost.reason = self.lost.reason.take().or(with_seed);
+        let is_update = |op: &&Operation| !op.is_read() && op.outcome == Outcome::Ok;
+        self.acknowledged += history.ops.iter().filter(is_update).count() as u64;
     }
 
     /// What became of the updates.
@@ -275,9 +279,9 @@ impl Pool {
         Updates {
             contestant: self.label.clone(),
             ok_cas: self.ok_cas,
-            acknowledged: self.lost.acknowledged,
-            lost: self.lost.lost,
-            lost_reason: self.lost.reason.clone(),
+            acknowledged: self.acknowledged,
+            lost: self.lost,
+            lost_reason: self.lost_reason.clone(),
             latency_ms: self.latency(self.modes.len()),
             availability: self.updates.clone().finish(),
         }

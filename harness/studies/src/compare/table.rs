@@ -85,7 +85,7 @@ fn details(comparison: &Comparison, width: usize) -> String {
         for updates in &setting.updates {
             text += &format!(
                 "{}\n",
-                wrap(&of_updates(updates, setting.tells_staleness()), width)
+                wrap(&of_updates(updates, setting.tells_staleness(), comparison), width)
             );
         }
     }
@@ -240,7 +240,7 @@ fn latencies(setting: &Setting) -> Table {
     table
 }
 
-fn of_updates(updates: &Updates, tells_losses: bool) -> String {
+fn of_updates(updates: &Updates, tells_losses: bool, comparison: &Comparison) -> String {
     let Updates {
         contestant,
         acknowledged,
@@ -248,14 +248,13 @@ fn of_updates(updates: &Updates, tells_losses: bool) -> String {
         ..
     } = updates;
     let availability = &updates.availability;
-    let (what, losses) = match (tells_losses, updates.ok_cas, lost) {
-        (false, ..) => ("writes", String::new()),
-        (_, 0, 0) => (
-            "writes and cas",
-            ", no loss detected, but few losses are detectable without cas".to_owned(),
-        ),
-        (_, _, 0) => ("writes and cas", ", no loss detected".to_owned()),
-        (_, _, lost) => ("writes and cas", format!(", at least {lost} lost")),
+    let (what, losses) = match (tells_losses, lost) {
+        (false, _) => ("writes", String::new()),
+        (_, 0) if updates.ok_cas == 0 || comparison.may_have_lost_writes() => {
+            ("writes and cas", String::new())
+        }
+        (_, 0) => ("writes and cas", ", no loss detected".to_owned()),
+        (_, lost) => ("writes and cas", format!(", at least {lost} lost")),
     };
     let mut text = format!(
         "{contestant}: {acknowledged} {what} acknowledged{losses}; availability with a quorum: {}, without: \

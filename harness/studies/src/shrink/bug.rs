@@ -126,7 +126,7 @@ impl Bug {
             Scope::Symptom | Scope::Anomalies if finding.kind == FindingKind::Crash => {
                 symptom.has_exit_of(&found.symptom)
             }
-            Scope::Symptom => has_claim && symptom.may_seem_lost_in(results),
+            Scope::Symptom => false,
             Scope::Anomalies => {
                 has_claim && !symptom.is_specific() && !(is_stale && *symptom == Symptom::Updates)
             }

@@ -181,6 +181,9 @@ pub trait OpGenerator: Send {
     /// [`complete`](Self::complete).
     fn observe(&mut self, _completion: &Completion) {}
 
+    /// Asks for no further updates of a register, because an operation has [missed](crate::Doubts) one of its writes.
+    fn preserve(&mut self, _key: Key) {}
+
     /// The registers that are known to hold a value, including retired ones. A run passes only if it reads them all at its end.
     fn written_keys(&self) -> Vec<Key> {
         Vec::new()

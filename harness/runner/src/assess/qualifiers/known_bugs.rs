@@ -1,6 +1,6 @@
 //! Names the known bugs of a system that its findings fit.
 
-use splitbrain_reports::assessment::{Finding, MissedWrites};
+use splitbrain_reports::assessment::Finding;
 use splitbrain_reports::results::{JOINT, RunResults};
 use splitbrain_systems::known_bugs::Symptoms;
 
@@ -22,12 +22,7 @@ pub(crate) fn attribute(plan: &Plan, results: &mut RunResults) {
 
 fn sentences(plan: &Plan, results: &RunResults, finding: &Finding) -> Vec<String> {
     let kind = serde_json::to_value(finding.kind).unwrap_or_default();
-    let loss = (finding.missed_writes == Some(MissedWrites::Lost)).then_some("lost-write");
-    let anomalies = Vec::from_iter(
-        [kind.as_str(), finding.anomaly.as_deref(), loss]
-            .into_iter()
-            .flatten(),
-    );
+    let anomalies = Vec::from_iter([kind.as_str(), finding.anomaly.as_deref()].into_iter().flatten());
     let ended = results
         .ended
         .iter()

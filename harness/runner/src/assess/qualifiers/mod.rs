@@ -7,17 +7,15 @@ mod known_bugs;
 mod no_guarantee;
 
 use splitbrain_reports::assessment::Assessment;
-use splitbrain_reports::results::{RunResults, RunVerdict};
+use splitbrain_reports::results::RunResults;
 
 use super::acceleration::Acceleration;
-use super::rules::claims::linearizable_modes;
-use super::{Recording, decision, findings};
+use super::{Recording, decision};
 use crate::recording::Repetition;
 use crate::report::cause;
 
 /// Those that can change the verdict. `acceleration` learns whether a repetition at a lower speed is needed.
 pub(super) fn apply(run: &Recording, results: &mut RunResults, acceleration: Option<&mut Acceleration>) {
-    add_lost_writes(run, &mut results.assessment);
     first_cause::apply(run, results);
     disk_errors::apply(run, results);
     no_guarantee::apply(run, &mut results.assessment);
@@ -33,20 +31,6 @@ pub(super) fn attribute(run: &Recording, results: &mut RunResults) {
     let anomaly_ns = cause::first_anomaly_ns(results, &run.nemesis);
     corruption::attribute(results, &run.facts.teardown.corrupted, anomaly_ns);
     known_bugs::attribute(&run.plan, results);
-}
-
-fn add_lost_writes(run: &Recording, assessment: &mut Assessment) {
-    let first = assessment
-        .findings
-        .iter_mut()
-        .find(|it| it.verdict() == RunVerdict::Violation);
-    // If a linearizable read mode holds, a reused version shows wrong numbers and no loss.
-    if let Some(first) = first
-        && run.plan.ops().is_none()
-        && linearizable_modes(run).is_empty()
-    {
-        findings::add_loss(first, &run.examined.lost_writes(&run.plan));
-    }
 }
 
 /// No finding is confirmed if the clocks were accelerated, or if programs bypassed them.

@@ -1,21 +1,25 @@
 //! The history must satisfy the claim of each read mode, and the checker must decide each.
 
 use splitbrain_check::OpKind;
-use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::counterexample::AnomalyClass;
 use splitbrain_reports::assessment::{Finding, Gap, Limit, MissedWrites};
-use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, JOINT};
+use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp};
 
 use crate::assess::names::UNDECIDED;
 use crate::assess::outcome::Outcome;
 use crate::assess::{Recording, findings};
+use crate::check::invariants::DURABILITY;
 
 /// How many errors of updates a finding quotes.
 const QUOTED_MAX: usize = 4;
 
 pub(super) fn check(run: &Recording) -> Vec<Outcome> {
     let claims = &run.examined.checked.claims;
-    let violated = claims.iter().filter(|it| it.verdict == ClaimVerdict::Invalid);
+    let mut violated = Vec::from_iter(claims.iter().filter(|it| it.verdict == ClaimVerdict::Invalid));
+    // A lost write explains the other violations.
+    violated.sort_by_key(|it| !DURABILITY.is_subject_of(it));
     let findings = violated
+        .into_iter()
         .flat_map(|claim| findings::by_rule(claim, finding(run, claim)))
         .map(Outcome::Finding);
     claims
@@ -58,19 +62,6 @@ pub(super) fn check_decided(run: &Recording) -> Vec<Outcome> {
         .collect()
 }
 
-/// The read modes whose reads were never stale, so that they show whether a write that another mode missed still exists.
-pub(in crate::assess) fn linearizable_modes(run: &Recording) -> Vec<&str> {
-    let holds =
-        |it: &&Claim| it.verdict == ClaimVerdict::Valid && it.claim == Consistency::Linearizable.name();
-    run.examined
-        .checked
-        .claims
-        .iter()
-        .filter(holds)
-        .map(|it| it.read_mode.as_str())
-        .collect()
-}
-
 /// The finding for a violated claim, with its node and the server's errors.
 fn finding(run: &Recording, claim: &Claim) -> Finding {
     let (mut finding, history) = (findings::of_claim(claim), run.operations());
@@ -97,7 +88,10 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     let op = history.position(culprit.index).and_then(|at| history.ops.get(at));
     let is_routed = run.system.properties().driver.routes_requests();
     let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
-    finding.node = node.and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
+    // No single node has lost a write.
+    finding.node = node
+        .filter(|_| !DURABILITY.is_subject_of(claim))
+        .and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
     let Some(history) = run.registers() else {
         return finding;
     };
@@ -105,18 +99,36 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
         .evidence
         .extend(op.and_then(|read| findings::possible_repetition(history, &read.to_register()?)));
     finding.operation = op.map(|op| register_operation(op.kind).to_owned());
-    let linearizable = linearizable_modes(run);
-    let modes = [&linearizable[..], &[claim.read_mode.as_str()]]
-        .concat()
-        .join(JOINT);
-    finding.missed_writes = findings::missed_writes(history, &modes);
-    if finding.missed_writes == Some(MissedWrites::Survived)
-        && !linearizable.is_empty()
-        && claim.anomaly.as_deref() == Some("lost-write")
+    let misses_writes = claim
+        .anomaly
+        .as_ref()
+        .and_then(|it| it.parse().ok())
+        .is_some_and(AnomalyClass::may_miss_writes);
+    if let Some(witness) = run
+        .examined
+        .survivors
+        .witness(claim)
+        .filter(|_| misses_writes && !has_wrong_updates(run))
     {
-        finding.summary += "; later reads returned missed writes, so they are not lost from every read mode";
+        finding.missed_writes = Some(MissedWrites::Survived);
+        finding.evidence.push(witness.clone());
     }
     finding
+}
+
+/// Whether a write was lost or an update got a wrong response. Stale reads then explain no violation by themselves.
+fn has_wrong_updates(run: &Recording) -> bool {
+    let history = run.operations();
+    let is_update = |op: &CounterexampleOp| {
+        history
+            .position(op.index)
+            .is_some_and(|at| !history.ops[at].is_read())
+    };
+    let mut claims = run.examined.checked.claims.iter();
+    claims.any(|it| {
+        it.anomaly.as_deref() == Some(AnomalyClass::LostWrite.name())
+            || it.shown_by.iter().any(|op| op.culprit && is_update(op))
+    })
 }
 
 fn register_operation(kind: OpKind) -> &'static str {

@@ -7,6 +7,7 @@ use splitbrain_reports::ReadStaleness;
 use splitbrain_reports::results::{Claim, ClaimVerdict, CounterexampleOp, StalenessFigures};
 
 use super::super::claims::Checked;
+use super::super::invariants::DURABILITY;
 
 /// The verdict that ranks highest stands for all parts.
 fn rank(claim: &Claim) -> u8 {
@@ -53,6 +54,9 @@ pub(super) fn merge(all: &mut Checked, part: Checked) {
     }
     all.counterexample = match (all.counterexample.take(), part.counterexample) {
         (Some(known), Some(new)) if known.read_mode == new.read_mode && time(&new.ops) < time(&known.ops) => {
+            Some(new)
+        }
+        (Some(known), Some(new)) if known.read_mode != DURABILITY.of && new.read_mode == DURABILITY.of => {
             Some(new)
         }
         (known, new) => known.or(new),

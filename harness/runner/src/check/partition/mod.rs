@@ -24,6 +24,7 @@ use splitbrain_reports::results::{ClaimVerdict, CounterexampleOp};
 use self::merge::{Lags, merge};
 use self::spill::{Record, Spill};
 use super::claims::{Checked, check_claims_with, context};
+use super::invariants::DURABILITY;
 use super::long;
 use super::register_claims::too_few_reads;
 use super::results::stale_reads;
@@ -393,7 +394,10 @@ impl Progress<'_> {
                 ) = (0, 0, 0, 0);
             }
         }
-        if let (Some(found), None) = (&checked.counterexample, &self.checked.counterexample) {
+        let known = self.checked.counterexample.as_ref();
+        if let Some(found) = &checked.counterexample
+            && known.is_none_or(|it| it.read_mode != DURABILITY.of && found.read_mode == DURABILITY.of)
+        {
             let shown: Vec<usize> = found.ops.iter().map(|op| op.index as usize).collect();
             sample.keep(registers(run), indices, &shown);
         }

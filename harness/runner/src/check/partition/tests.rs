@@ -106,6 +106,7 @@ fn limits(plan: &Plan) -> CheckOptions {
     run_options(plan.check_time_limit).for_run(splitbrain_check::RunTimes {
         load_end_ns: Some(10 * (OPS - OPS / 4)),
         final_state_ns: None,
+        ..Default::default()
     })
 }
 

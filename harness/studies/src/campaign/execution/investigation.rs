@@ -10,7 +10,7 @@ use splitbrain_runner::config::registry::Registry;
 
 use super::pool::Pool;
 use super::tracker::{Interruption, Tracker};
-use crate::bugs::{FailureRate, Faults, Occurrence, Replay, Symptom};
+use crate::bugs::{FailureRate, Faults, Occurrence, Replay};
 use crate::campaign::storage::event::{Event, Investigated};
 use crate::campaign::tracking::{Bug, Reproducer, State};
 use crate::failure::Result;
@@ -360,19 +360,8 @@ impl Tracker<'_> {
         run: &Path,
         registry: &Registry,
     ) -> Result<()> {
-        let may_be_stale = case.occurrence.symptom.may_seem_lost_in(results)
-            && Symptom::all(results).contains(&Symptom::Updates);
-        if may_be_stale {
-            let summary = format!(
-                "a shortened test of the bug {} ended without returning the writes that its reads missed, so they may be lost; check that by repeating it with a longer --time-limit",
-                case.bug.id
-            );
-            self.add_warning(&case.bug.id, summary, run)?;
-        }
         let (target, build) = (&case.original.target, self.builds.of(&case.original.target));
-        let is_expected = |it: &Occurrence| {
-            case.bug.has_symptom(it, &build) || may_be_stale && it.symptom == Symptom::Updates
-        };
+        let is_expected = |it: &Occurrence| case.bug.has_symptom(it, &build);
         self.add_extra_run(case.bug, target, (results, run), is_expected, registry)
     }
 }
@@ -406,6 +395,7 @@ fn select(mut candidates: Vec<Candidate>, original: &Reproducer, result: &mut In
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bugs::Symptom;
     use crate::campaign::synthetic;
 
     #[test]

@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use splitbrain_checker::counterexample::AnomalyClass;
-use splitbrain_reports::assessment::MissedWrites;
 use splitbrain_reports::results::RunResults;
 use splitbrain_runner::config::registry::Registry;
 
@@ -169,19 +167,9 @@ impl Search<'_> {
     }
 }
 
-/// A lost write often shows as a stale read, whose name alone would point at the read mode.
 fn title(results: &RunResults) -> String {
-    let Some(target) = Target::all(results).into_iter().next() else {
-        return "a violation".to_owned();
-    };
-    let has_loss = results
-        .assessment
-        .confirmed()
-        .any(|it| it.missed_writes == Some(MissedWrites::Lost));
-    match has_loss && target.anomaly.as_deref() == Some(AnomalyClass::StaleRead.name()) {
-        true => format!("{target} after lost writes"),
-        false => target.to_string(),
-    }
+    let first = Target::all(results).into_iter().next();
+    first.map_or_else(|| "a violation".to_owned(), |target| target.to_string())
 }
 
 fn describe(results: &RunResults, run: &Path, trial: &Trial) -> Found {
@@ -232,29 +220,4 @@ fn adopt(
     }
     found.events = describe_named_faults(&results, &cause::stored(&run));
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use splitbrain_reports::assessment::{self, FindingKind};
-
-    use super::*;
-    use crate::samples;
-
-    #[test]
-    fn the_title_of_a_stale_read_says_if_the_writes_were_lost() {
-        let title = |missed_writes| {
-            let mut finding = assessment::Finding::new(FindingKind::Violation, "log", "linearizable", "");
-            (finding.anomaly, finding.missed_writes) = (Some("stale-read".to_owned()), Some(missed_writes));
-            title(&samples::run(&[finding]))
-        };
-        assert_eq!(
-            title(MissedWrites::Survived),
-            "log is not linearizable (stale-read)"
-        );
-        assert_eq!(
-            title(MissedWrites::Lost),
-            "log is not linearizable (stale-read) after lost writes"
-        );
-    }
 }
