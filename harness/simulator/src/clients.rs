@@ -91,6 +91,8 @@ pub(super) struct SimClients<M> {
     /// them.
     held: BTreeMap<String, (i64, u64)>,
     leases: Leases,
+    #[cfg(test)]
+    misses: Option<super::truth::MissWatch>,
 }
 
 impl<M> SimClients<M> {
@@ -198,6 +200,20 @@ impl<M> SimClients<M> {
             inconclusive: None,
             held: BTreeMap::new(),
             leases: Leases::default(),
+            #[cfg(test)]
+            misses: None,
+        }
+    }
+
+    /// Gives clients of registers the load and the final reads of a real run.
+    #[cfg(test)]
+    pub(super) fn as_in_a_run(self, client_config: &ClientConfig, seed: u64) -> Self {
+        let places = Vec::from_iter(self.pool.members.iter().map(|it| it.place));
+        Self {
+            generator: Box::new(super::truth::RunLoad::new(client_config, places, seed)),
+            has_last_ops: true,
+            misses: Some(super::truth::MissWatch::new(client_config)),
+            ..self
         }
     }
 
@@ -314,6 +330,10 @@ impl<M> SimClients<M> {
             response,
         };
         self.buffer.push(time_ns, &event);
+        #[cfg(test)]
+        if let Some(key) = self.misses.as_mut().and_then(|it| it.record(time_ns, &event)) {
+            self.generator.preserve(key);
+        }
     }
 
     /// Records the completion of an operation, and updates the state of its client.

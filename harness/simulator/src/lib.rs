@@ -18,6 +18,8 @@ mod scenario;
 mod seeds;
 mod services;
 mod timeline;
+#[cfg(test)]
+mod truth;
 mod verdict;
 
 pub use client_config::RATE_DEFAULT;

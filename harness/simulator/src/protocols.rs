@@ -107,6 +107,10 @@ fn run_seed<P: Simulated + Hosted, S: Replicated>(
 ) -> (Outcome, Recording) {
     let (options, modes, initial_state) = settings::<P, S>(mutant, client_config);
     let mut clients = SimClients::new(client_config, modes, seed, Times::of(config.safety_us, config));
+    #[cfg(test)]
+    if config.audit {
+        clients = clients.as_in_a_run(client_config, seed);
+    }
     let outcome = simulate::<P, _, _>(
         seed,
         config,

@@ -28,6 +28,7 @@ pub(super) struct GeneratedOps {
 }
 
 /// The invocations and responses of a run's clients.
+#[derive(Clone)]
 pub(super) struct Recording {
     /// The operations with JSON values. A scenario stores register operations in full, but refers to these by index.
     pub(super) invocations: Vec<Invocation>,
