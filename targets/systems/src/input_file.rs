@@ -13,7 +13,7 @@ pub const CONFIG_MIB_MAX: u64 = 1;
 const LINE_MAX: usize = 128 * 1024;
 
 /// Reads a text file of at most `mib_max` MiB. It never reads more, so the file may be a pipe or a device.
-/// A byte order mark selects UTF-8 or UTF-16, and is removed.
+/// A byte order mark selects UTF-8 or UTF-16, and is removed. CRLF becomes LF, also within multi-line strings.
 ///
 /// # Errors
 /// If the file cannot be read, is too large, has an overlong line or is not text.
@@ -44,7 +44,7 @@ pub fn read(path: &Path, mib_max: u64) -> io::Result<String> {
             LINE_MAX / 1024
         )));
     }
-    Ok(text)
+    Ok(text.replace("\r\n", "\n"))
 }
 
 #[cfg(test)]
@@ -92,5 +92,12 @@ mod tests {
         assert_eq!(length("x".repeat(LINE_MAX)), Ok(LINE_MAX));
         let long = format!("\n{}", "x".repeat(LINE_MAX + 1));
         assert!(length(long).unwrap_err().starts_with("line 2 is longer"));
+    }
+
+    #[test]
+    fn crlf_is_read_as_lf() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a = '''\r\nb\r\n'''\r\nc = \"\\r\\n\"\r\n").unwrap();
+        assert_eq!(read(file.path(), 1).unwrap(), "a = '''\nb\n'''\nc = \"\\r\\n\"\n");
     }
 }

@@ -131,9 +131,8 @@ impl Project {
                 "the project reads more than {FILES_MAX} files; use fewer `include` and `extends`"
             ));
         }
-        let text = input_file::read(path, CONFIG_MIB_MAX);
-        let text = text.map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        Ok(text.replace("\r\n", "\n"))
+        input_file::read(path, CONFIG_MIB_MAX)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))
     }
 
     fn env_file(&mut self, path: &Path, outer: &Environment) -> Result<Environment, String> {
