@@ -45,14 +45,14 @@ pub(crate) const REPLICATION: Rule = Rule {
 pub(crate) const RECOVERY: Rule = Rule {
     of: "recovery",
     claim: "complete",
-    promise: "after all faults are healed, there is one leader (if the system has a leader), and all other nodes \
+    promise: "whenever no fault is active, there is one leader (if the system has a leader), and all other nodes \
          have what it had committed",
     anomaly: "never-recovered",
 };
 
 /// After recovery, clients are served wherever they were before.
 pub(crate) const SERVICE: Rule = Rule {
-    promise: "after all faults are healed, each operation succeeds again wherever it did before",
+    promise: "whenever no fault is active, each operation succeeds wherever it did before",
     anomaly: "lost-service",
     ..RECOVERY
 };

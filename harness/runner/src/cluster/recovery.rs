@@ -196,7 +196,7 @@ async fn inconclusive_reason(
 
 fn describe(problems: &[String], after: Duration) -> String {
     format!(
-        "{} {} s after all faults were healed",
+        "{} after {} s without faults",
         problems.join(" and "),
         after.as_secs()
     )
@@ -204,7 +204,7 @@ fn describe(problems: &[String], after: Duration) -> String {
 
 /// The likely cause if all nodes stop responding before any fault.
 async fn silence(view: &View, cluster: &Cluster) -> String {
-    const SILENT: &str = "all nodes stopped responding before the first fault";
+    const SILENT: &str = "all nodes stopped responding without any fault";
     const ADVICE: &str = "check that each can serve many connections at once";
     /// A client program may have to start first.
     const TIMEOUT: Duration = Duration::from_secs(5);

@@ -49,9 +49,6 @@ mod exclusive {
         let (results, output) =
             workspace.run(&format!("{options} --schedule faults.toml --time-limit 5s"), 1);
         assert_eq!(violated(&results), ["recovery"], "{output}");
-        assert_contains(
-            &results.reason,
-            &["did not recover", "30 s after all faults were healed"],
-        );
+        assert_contains(&results.reason, &["did not recover", "after 30 s without faults"]);
     }
 }

@@ -186,7 +186,7 @@ impl Unserved {
             limit(
                 unrequested,
                 "was sent no",
-                " after the cluster recovered",
+                " at the end of the load",
                 Some("use `run` with a higher --rate"),
             ),
             limit(
@@ -429,7 +429,7 @@ mod tests {
             ),
             [
                 "n2 no longer serves write, which other nodes now serve",
-                "n1 was sent no write, and n3 was sent no write after the cluster recovered",
+                "n1 was sent no write, and n3 was sent no write at the end of the load",
                 "n4 served no write after the faults, which is not required of a node with corrupted files"
             ]
         );
