@@ -6,25 +6,28 @@
 //! - is a server, and failed without having been asked to stop. A server runs a program that listened on a TCP port, at any node,
 //!   before the first fault. Programs that listen only during set-up or a state transfer are no servers.
 //!
+//! Under a supervisor, this applies to the descendants of the declared processes. The supervisor reports the declared ones
+//! itself, and its other commands, such as readiness checks and tests, are not part of the server.
+//!
 //! A program that inherits the limit of a memory fault dies from SIGSEGV while it is loaded, which is not a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
-use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::fs;
+use std::os::fd::OwnedFd;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use nix::libc;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::getpgrp;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 use splitbrain_clock::real;
 
 use super::group::{Group, network_of};
+use super::inspection::{has_exited, listening_sockets, reaped_status};
+use super::tag::tag_of;
 use super::threads;
 use super::unexpected_exit::describe_exit_status;
 
@@ -44,6 +47,9 @@ const STOP_REQUESTS: [i32; 2] = [libc::SIGTERM, libc::SIGINT];
 const SOCKETS_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a process counts as new: it may still execute another program, or open its port.
 const NEW: Duration = Duration::from_secs(3);
+
+/// How many programs are remembered until the servers are known.
+const KILLED_EARLY_MAX: usize = 64;
 
 /// The kernel's flag of a process that has not executed a program since it was forked.
 const PF_FORKNOEXEC: u32 = 0x40;
@@ -71,14 +77,16 @@ pub struct Exited {
 }
 
 impl Exited {
+    pub(super) fn is_program_error(&self) -> bool {
+        let signal = self.status.and_then(|status| status.signal());
+        signal.is_some_and(|signal| PROGRAM_ERRORS.contains(&signal))
+    }
+
     fn is_crash(&self) -> bool {
         self.status.is_some_and(|status| {
             let was_stopped =
                 super::reported_signal(status).is_some_and(|signal| STOP_REQUESTS.contains(&signal));
-            let is_error = status
-                .signal()
-                .is_some_and(|signal| PROGRAM_ERRORS.contains(&signal));
-            is_error || self.was_server && !status.success() && !was_stopped
+            self.is_program_error() || self.was_server && !status.success() && !was_stopped
         })
     }
 }
@@ -112,11 +120,23 @@ impl Program {
     }
 }
 
+/// What a process is to its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    /// A part of the server, with the declared process that it descends from, if one is running.
+    Server(Option<u32>),
+    /// A child of the supervisor, or a descendant of one of its commands.
+    Supervisor,
+}
+
 #[derive(Debug)]
 struct Process {
     pidfd: OwnedFd,
     program: Program,
     parent: u32,
+    /// The program that its parent ran when it was first seen.
+    parent_name: Option<String>,
+    origin: Origin,
     seen: Instant,
     listens: bool,
     /// Whether it started during a memory fault, is not a worker, and was never seen sleeping, which the dynamic linker
@@ -127,6 +147,7 @@ struct Process {
 /// The processes of a node, other than its first.
 #[derive(Debug, Default)]
 pub(super) struct Descendants {
+    has_supervisor: bool,
     running: BTreeMap<u32, Process>,
     /// All process ids at the last scan: each is classified once.
     scanned: BTreeSet<u32>,
@@ -137,6 +158,8 @@ pub(super) struct Descendants {
     servers: BTreeSet<Program>,
     /// The names of those that only other nodes are known to run.
     servers_elsewhere: BTreeSet<String>,
+    /// The programs that a signal ended before any server was known, each with its exit and its declared process.
+    killed_early: BTreeMap<Program, (Exited, Option<u32>)>,
     /// Exits since the node was started that are no crashes, but may explain why it does not respond: the last of each program.
     pub(super) suspects: Vec<Exited>,
     /// Whether a memory fault is active.
@@ -146,13 +169,20 @@ pub(super) struct Descendants {
 }
 
 impl Descendants {
+    pub(super) fn new(has_supervisor: bool) -> Self {
+        Self {
+            has_supervisor,
+            ..Self::default()
+        }
+    }
+
     /// Forgets the processes of the node's previous incarnation, but not which programs were servers.
     pub(super) fn restart(&mut self) {
         *self = Self {
             servers: std::mem::take(&mut self.servers),
             servers_elsewhere: std::mem::take(&mut self.servers_elsewhere),
             has_failed_to_load: self.has_failed_to_load,
-            ..Self::default()
+            ..Self::new(self.has_supervisor)
         };
     }
 
@@ -188,23 +218,36 @@ impl Descendants {
             }
             // It may have failed before it could listen. A process that a server forked has the server's name and arguments too.
             false => {
-                servers.any(|server| program.is(server))
-                    && name_of(process.parent).as_ref() != Some(&program.name)
+                (!self.has_supervisor || !program.arguments.is_empty())
+                    && servers.any(|server| program.is(server))
+                    && process.parent_name.as_ref() != Some(&program.name)
             }
         }
     }
 
-    /// Updates the list of processes, and returns one that has crashed.
-    pub(super) fn crashed(&mut self, group: Group) -> Option<Exited> {
+    /// Updates the list of processes. Returns those that have failed, each with the declared process that it descends from.
+    pub(super) fn failed(&mut self, group: Group) -> Vec<(Exited, Option<u32>)> {
         if let Some(server) = self.suspects.iter().find(|suspect| suspect.is_crash()) {
-            return Some(server.clone());
+            return vec![(server.clone(), None)];
         }
         self.find_new(group);
         self.find_listeners(group.first);
         let exited = self
             .running
             .extract_if(.., |_, process| has_exited(&process.pidfd));
+        let mut failed = Vec::new();
+        if !self.servers.is_empty() {
+            let early = std::mem::take(&mut self.killed_early).into_iter();
+            failed.extend(
+                early
+                    .filter(|(program, _)| self.servers.contains(program))
+                    .map(|(_, it)| it),
+            );
+        }
         for (pid, process) in exited.collect::<Vec<_>>() {
+            let Origin::Server(owner) = process.origin else {
+                continue;
+            };
             let zombie = threads::stat(pid).ok().filter(threads::is_zombie);
             let program = match &zombie {
                 Some(stat) if stat.comm != process.program.name => Program::of(pid, stat.comm.clone()),
@@ -218,7 +261,7 @@ impl Descendants {
                 .or_else(|| reaped_status(&process.pidfd));
             let exited = Exited {
                 was_server: self.is_server(&process, &program),
-                name: program.name,
+                name: program.name.clone(),
                 pid,
                 status: status.map(ExitStatus::from_raw),
             };
@@ -227,15 +270,44 @@ impl Descendants {
                 self.has_failed_to_load = true;
                 continue;
             }
-            if exited.is_crash() {
-                return Some(exited);
+            let is_killed =
+                signal.is_some_and(|signal| !STOP_REQUESTS.contains(&signal)) && !exited.is_crash();
+            let is_worker = process.parent_name.as_ref() == Some(&program.name) && !process.listens;
+            if is_killed
+                && !is_worker
+                && self.servers.is_empty()
+                && self.killed_early.len() < KILLED_EARLY_MAX
+            {
+                self.killed_early.insert(program, (exited.clone(), owner));
             }
-            if exited.was_server || exited.status.is_some_and(|status| !status.success()) {
+            if exited.is_crash() {
+                failed.push((exited, owner));
+            } else if !self.has_supervisor
+                && (exited.was_server || exited.status.is_some_and(|status| !status.success()))
+            {
                 self.suspects.retain(|earlier| earlier.name != exited.name);
                 self.suspects.push(exited);
             }
         }
-        None
+        failed
+    }
+
+    /// The origin of a new process. An orphan has only its tag, and `su` may reset that.
+    fn origin(&self, pid: u32, parent: u32, first: u32) -> Origin {
+        if !self.has_supervisor {
+            return Origin::Server(None);
+        }
+        if let Some(origin @ Origin::Server(_)) = self.running.get(&parent).map(|it| it.origin) {
+            return origin;
+        }
+        let Some(tag) = tag_of(parent).or_else(|| tag_of(pid)) else {
+            return Origin::Supervisor;
+        };
+        let mut children = self.running.iter().filter(|(_, it)| it.parent == first);
+        match children.find(|(child, _)| tag_of(**child) == Some(tag)) {
+            None if parent == first => Origin::Supervisor,
+            declared => Origin::Server(declared.map(|(child, _)| *child)),
+        }
     }
 
     fn find_new(&mut self, group: Group) {
@@ -259,6 +331,8 @@ impl Descendants {
                     pidfd,
                     program: Program::of(*pid, stat.comm),
                     parent,
+                    parent_name: name_of(parent),
+                    origin: self.origin(*pid, parent, group.first),
                     seen: Instant::now(),
                     listens: false,
                     may_fail_to_load: self.is_memory_limited,
@@ -324,52 +398,6 @@ impl Descendants {
 /// The name of the program that a process runs.
 pub(super) fn name_of(pid: u32) -> Option<String> {
     threads::stat(pid).ok().map(|stat| stat.comm)
-}
-
-/// The listening TCP sockets in the network namespace of `pid`, named as the links in `/proc/PID/fd` name them.
-fn listening_sockets(pid: u32) -> BTreeSet<String> {
-    const LISTEN: &str = "0A";
-    let mut sockets = BTreeSet::new();
-    for table in ["tcp", "tcp6"] {
-        let Ok(file) = File::open(format!("/proc/{pid}/net/{table}")) else {
-            continue;
-        };
-        // Listening sockets come first.
-        let rows = BufReader::new(file).lines().skip(1).map_while(Result::ok);
-        sockets.extend(rows.map_while(|row| {
-            let fields: Vec<&str> = row.split_whitespace().collect();
-            let inode = fields.get(9).filter(|_| fields[3] == LISTEN)?;
-            Some(format!("socket:[{inode}]"))
-        }));
-    }
-    sockets
-}
-
-fn has_exited(pidfd: &OwnedFd) -> bool {
-    let mut fds = [PollFd::new(pidfd.as_fd(), PollFlags::POLLIN)];
-    poll(&mut fds, PollTimeout::ZERO).is_ok_and(|ready| ready > 0)
-}
-
-/// The wait status of a process that its parent has already collected (`PIDFD_INFO_EXIT`, Linux 6.15).
-fn reaped_status(pidfd: &OwnedFd) -> Option<i32> {
-    /// The first version of `struct pidfd_info`.
-    #[repr(C)]
-    #[derive(Default)]
-    struct Info {
-        mask: u64,
-        cgroup: u64,
-        ids: [u32; 11],
-        exit_code: i32,
-    }
-    const EXIT: u64 = 1 << 3;
-    let mut info = Info {
-        mask: EXIT,
-        ..Info::default()
-    };
-    let request = libc::_IOWR::<Info>(0xFF, 11);
-    // SAFETY: the request carries the size of `info`, and the kernel writes no more than that.
-    let result = unsafe { libc::ioctl(pidfd.as_raw_fd(), request, &raw mut info) };
-    (result == 0 && info.mask & EXIT != 0).then_some(info.exit_code)
 }
 
 #[cfg(test)]

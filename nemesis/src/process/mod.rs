@@ -10,6 +10,7 @@ mod clock;
 mod descendants;
 mod exits;
 mod group;
+mod inspection;
 mod log_mark;
 mod log_tail;
 mod memory;
@@ -20,12 +21,14 @@ mod preload;
 mod programs;
 mod reap;
 mod signals;
+mod tag;
 mod threads;
 mod throttle;
 mod unexpected_exit;
 mod versions;
 mod virtual_clock;
 mod wait_status;
+mod wrapped;
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -48,6 +51,7 @@ pub use memory::Memory;
 pub use message::is_program_error;
 pub use nodes::{NodeProcesses, Nodes};
 pub use preload::find_faketime;
+pub use tag::{TAG_MIN, tag_in};
 pub use throttle::{Throttle, Throttled};
 pub use unexpected_exit::{UnexpectedExit, describe_exit_status, reported_signal};
 
@@ -203,6 +207,7 @@ pub struct NodeProcess {
     gate: Gate,
     /// Its other processes, if their crashes count as the node's.
     descendants: Option<Descendants>,
+    failures: Vec<wrapped::Failure>,
     /// Whether an exit is attributed to the name that the first process has when it exits.
     names_program: bool,
     /// Whether the first process is a supervisor of the harness.
@@ -251,6 +256,7 @@ impl NodeProcess {
             namespace,
             gate: Gate::default(),
             descendants: None,
+            failures: Vec::new(),
             names_program: false,
             has_supervisor: false,
             forwards_termination: false,
@@ -315,10 +321,11 @@ impl NodeProcess {
         self
     }
 
-    /// With `watch`, the crash of a server that the first process started also counts as a crash of the node.
+    /// With `watch`, the crash of a server that the first process started also counts as a crash of the node. Call this
+    /// after [`supervising`](Self::supervising).
     #[must_use]
     pub fn watching_descendants(mut self, watch: bool) -> Self {
-        self.descendants = watch.then(Descendants::default);
+        self.descendants = watch.then(|| Descendants::new(self.has_supervisor));
         self.names_program |= watch;
         self
     }
@@ -372,6 +379,7 @@ impl NodeProcess {
         self.other_logs_at_start = LogMark::new(self.other_logs.clone(), self.disk.as_ref());
         self.memory_restored = None;
         self.descendants.iter_mut().for_each(Descendants::restart);
+        self.failures.clear();
         if let Some(clock) = &self.clock {
             clock.started(0);
         }

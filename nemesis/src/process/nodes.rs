@@ -275,7 +275,7 @@ impl NodeProcesses {
         }
     }
 
-    /// The supervised nodes that now run processes whose crashes are not detected.
+    /// The supervised nodes that now run processes whose crashes this kernel does not report.
     #[must_use]
     pub fn with_unwatched_processes(&self) -> Vec<Node> {
         let mut nodes = self.nodes();

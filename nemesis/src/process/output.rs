@@ -27,6 +27,8 @@ pub(super) type Position = [u64; 2];
 pub(super) struct Output {
     /// Where the output of the current incarnation begins.
     start: Position,
+    /// Where it ended when a process behind a wrapper last failed.
+    last_failure: Position,
     /// The sizes after each change, and its time.
     samples: VecDeque<(Position, SystemTime)>,
 }
@@ -89,6 +91,7 @@ impl LastLines {
 impl Output {
     pub(super) fn restart(&mut self, logs: &LogFiles) {
         self.start = end(logs);
+        self.last_failure = self.start;
     }
 
     pub(super) fn sample(&mut self, logs: &LogFiles) {
@@ -105,6 +108,12 @@ impl Output {
     /// The last lines of the current incarnation.
     pub(super) fn last_lines(&self, logs: &LogFiles) -> Vec<String> {
         self.last_lines_between(logs, [self.start, end(logs)])
+    }
+
+    /// The last lines since the previous call, or since the start. The message of one exit cannot explain the next.
+    pub(super) fn last_lines_of_descendant(&mut self, logs: &LogFiles) -> Vec<String> {
+        let start = std::mem::replace(&mut self.last_failure, end(logs));
+        self.last_lines_between(logs, [start, self.last_failure])
     }
 
     /// The last lines between two positions. Within one sample, the file that was modified last comes last.

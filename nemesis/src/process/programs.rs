@@ -4,7 +4,7 @@ use std::fs;
 
 use splitbrain_stall::SHELLS;
 
-use super::{ClockControl, NodeProcess, preload, threads};
+use super::{ClockControl, NodeProcess, inspection, preload, threads};
 
 /// The name of the process is not used, because it is that of the script.
 fn is_shell(pid: u32) -> bool {
@@ -29,9 +29,10 @@ impl NodeProcess {
         Some((first, self.group(first).others().ok()?))
     }
 
-    /// Whether it runs processes that its supervisor did not start, and whose crashes are therefore not detected.
+    /// Whether it runs processes that its supervisor did not start, and whose exit statuses this kernel does not keep.
     pub(super) fn has_unwatched_processes(&mut self) -> bool {
-        let Some((first, others)) = self.processes().filter(|_| self.has_supervisor) else {
+        let is_blind = self.has_supervisor && !inspection::keeps_exit_statuses();
+        let Some((first, others)) = is_blind.then(|| self.processes()).flatten() else {
             return false;
         };
         let is_indirect = |pid: u32| threads::stat(pid).is_ok_and(|stat| stat.ppid.cast_unsigned() != first);

@@ -4,8 +4,8 @@ use super::group::Group;
 use super::message::Message;
 use super::output::LastLines;
 use super::{
-    Cause, ExitClass, Exited, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State,
-    UnexpectedExit, descendants,
+    Cause, ExitClass, LATE_EXIT, LogMark, NodeProcess, ProcessError, SIGNAL_TIMEOUT, State, UnexpectedExit,
+    descendants,
 };
 use crate::disk::Disk;
 use nix::sys::signal::Signal;
@@ -27,16 +27,7 @@ impl NodeProcess {
         let (pid, leaving) = (child.id(), *leaving);
         let group = self.group(pid);
         self.output.sample(&self.logs);
-        let others = self.descendants.as_mut().filter(|_| !leaving);
-        if let Some(Exited {
-            name,
-            pid,
-            status: Some(status),
-            ..
-        }) = others.and_then(|others| others.crashed(group))
-        {
-            self.kill_rest(group)?;
-            self.record_unexpected_exit(pid, Some(name), status);
+        if self.reap_descendants(group, leaving)? {
             return Ok(());
         }
         let is_over = || {
@@ -52,7 +43,8 @@ impl NodeProcess {
             self.state = State::Died(unexpected);
             return Ok(());
         }
-        if !is_over {
+        // The last process may have crashed since the check above.
+        if !is_over || leaving && self.reap_descendants(group, leaving)? {
             return Ok(());
         }
         let program = self.names_program.then(|| descendants::name_of(pid)).flatten();
@@ -73,7 +65,7 @@ impl NodeProcess {
         }
     }
 
-    fn kill_rest(&mut self, group: Group) -> Result<(), ProcessError> {
+    pub(super) fn kill_rest(&mut self, group: Group) -> Result<(), ProcessError> {
         let killed = group.signal(Signal::SIGKILL);
         let killed = killed.and_then(|()| group.end_others(real(SIGNAL_TIMEOUT)));
         let reaped = killed.and_then(|_| match &mut self.state {
@@ -96,13 +88,17 @@ impl NodeProcess {
                 return Ok(Some(unexpected));
             };
             self.exits.record(&unexpected, class);
-            // What this process has logged cannot explain the exit of the next one.
-            self.other_logs_at_start = LogMark::new(self.other_logs.clone(), self.disk.as_ref());
-            self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
-            self.disk
-                .iter()
-                .for_each(|disk| disk.advance_log_mark(&self.logs_at_denial));
+            self.forget_logged_lines();
         }
+    }
+
+    /// What a process has logged cannot explain the exit of the next one.
+    pub(super) fn forget_logged_lines(&mut self) {
+        self.other_logs_at_start = LogMark::new(self.other_logs.clone(), self.disk.as_ref());
+        self.logs_at_denial = LogMark::new(self.all_logs(), self.disk.as_ref());
+        self.disk
+            .iter()
+            .for_each(|disk| disk.advance_log_mark(&self.logs_at_denial));
     }
 
     pub(super) fn record_unexpected_exit(
@@ -127,7 +123,7 @@ impl NodeProcess {
         ProcessError::Died(Box::new(unexpected))
     }
 
-    fn unexpected_exit(
+    pub(super) fn unexpected_exit(
         &self,
         pid: u32,
         program: Option<String>,

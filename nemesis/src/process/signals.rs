@@ -18,6 +18,7 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, had already crashed, or cannot be waited for.
     pub fn kill(&mut self) -> Result<Killed, ProcessError> {
+        self.settle_before_stop()?;
         self.signal(Signal::SIGKILL)?;
         self.release_file_operation(false);
         self.wait_for_kill()
@@ -29,6 +30,7 @@ impl NodeProcess {
     /// # Errors
     /// As [`kill`](Self::kill).
     pub fn cut_power(&mut self) -> Result<Killed, ProcessError> {
+        self.settle_before_stop()?;
         self.signal(Signal::SIGKILL)?;
         if let Some(disk) = &self.disk {
             disk.cut_power();
@@ -78,6 +80,7 @@ impl NodeProcess {
     /// # Errors
     /// If it is not running, or has crashed.
     pub fn terminate(&mut self) -> Result<u32, ProcessError> {
+        self.settle_before_stop()?;
         let pid = self.pid()?;
         match self.forwards_termination {
             true => nix::sys::signal::kill(nix::unistd::Pid::from_raw(pid.cast_signed()), Signal::SIGTERM)

@@ -1,21 +1,19 @@
 //! Signals one process of a node with its descendants: for a fault, or before its restart policy starts it again.
 //!
-//! The node's other processes and commands must survive. A daemon loses its parent, its process group and often its
-//! environment, and cgroups need root. Descendants are therefore tagged with a value of `RLIMIT_LOCKS`, which they
-//! inherit, and which Linux does not enforce.
+//! The node's other processes and commands must survive, so descendants are found by their [tag](tag_in).
 
 use std::fs::{self, File};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
 use std::process::Command;
 
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use splitbrain_nemesis::process::{TAG_MIN, tag_in};
 
 /// The tag of the process with this index in the plan. It is unique in the sandbox.
 fn tag_of(index: usize) -> libc::rlim_t {
-    (1 << 30) + libc::rlim_t::from(std::process::id()) * 256 + index as libc::rlim_t
+    TAG_MIN + libc::rlim_t::from(std::process::id()) * 256 + index as libc::rlim_t
 }
 
 /// Tags the process that `command` starts, and its descendants.
@@ -50,18 +48,10 @@ pub(super) fn resume(index: usize) {
 
 /// Signals the tagged processes, and returns the earlier `/proc/PID/status` of those that had not exited.
 fn signal(index: usize, number: libc::c_int) -> Vec<String> {
-    let tag = tag_of(index).to_string();
-    let is_tagged = |dir: &Path| {
-        let limits = fs::read_to_string(dir.join("limits")).unwrap_or_default();
-        let limit = limits
-            .lines()
-            .find_map(|line| line.strip_prefix("Max file locks"));
-        limit.and_then(|it| it.split_whitespace().next()) == Some(tag.as_str())
-    };
     let mut statuses = Vec::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let dir = entry.path();
-        if !is_tagged(&dir) {
+        if tag_in(&dir) != Some(tag_of(index)) {
             continue;
         }
         let Ok(process) = File::open(&dir) else { continue };

@@ -336,7 +336,7 @@ splitbrain.run_client(Client)
 }
 
 #[test]
-fn a_shell_starts_programs_under_a_memory_fault_and_its_children_are_a_limit() {
+fn a_shell_starts_programs_under_a_memory_fault() {
     let workspace = Workspace::new();
     let system = "name = 'script'\nnodes = 1\ntest = [{ command = ['true'] }]\nprocess = [\n\
         { command = ['sh', '-ec', 'sleep 600 & while :; do sleep 0.05; done'] },\n\
@@ -347,7 +347,6 @@ fn a_shell_starts_programs_under_a_memory_fault_and_its_children_are_a_limit() {
         results.reason,
         "memory had no effect, because no node logged a failed allocation"
     );
-    assert_contains(&workspace.read("store/latest/results.json"), &["child-processes"]);
 }
 
 #[test]

@@ -302,7 +302,7 @@ impl SystemSpec {
     /// Whether the command of a node may be a wrapper, whose server crashes unnoticed unless its descendants are watched.
     #[must_use]
     pub fn may_have_wrapper(&self) -> bool {
-        !self.command.is_empty() && self.as_maelstrom().is_none()
+        (!self.command.is_empty() || !self.processes.is_empty()) && self.as_maelstrom().is_none()
     }
 
     /// Whether a file describes the system, its own or one of the catalog. Runs then store it, and advice can name its

@@ -290,14 +290,13 @@ fn drift_limit(plan: &Plan) -> Option<Limit> {
     drifts.then(|| Limit::of_configuration("drift", detail, None))
 }
 
-/// The limit of a run in which a child process could have crashed unnoticed.
+/// The limit of a kernel that discards the exit status of a process once its parent has collected it.
 fn unwatched_limit(nodes: &[Node]) -> Option<Limit> {
     let detail = format!(
         "crashes of child processes on {} are detected only if a declared process exits too",
         names(nodes)
     );
-    let advice = "add their crash messages to `forbidden-logs`, or use `exec` if a script starts the server"
-        .to_owned();
+    let advice = "use Linux 6.15 or later".to_owned();
     (!nodes.is_empty()).then(|| Limit::of_configuration("child-processes", detail, Some(advice)))
 }
 

@@ -22,6 +22,7 @@ use super::{container, restarts, supervisor};
 use crate::config::profile::Profile;
 use crate::failure::{Failure, Result, host};
 pub(super) use managed::{MANAGED, render};
+use procfs::Current as _;
 use splitbrain_drivers::SharedDriver;
 use splitbrain_systems::TestedSystem;
 
@@ -108,10 +109,12 @@ impl Cluster {
             container::layer::watch(at.id, start_time)
                 .map_err(|error| host("watching the files of a node", &error))?;
         }
-        for ((mount, _), plan) in disks.iter().zip(&self.plans) {
+        for (node, ((mount, _), plan)) in (1..).map(Node).zip(disks.iter().zip(&self.plans)) {
             let rewritten = plan.files.iter().filter(|(.., once)| !once);
-            let paths =
-                rewritten.filter_map(|(path, ..)| Some(path.strip_prefix(&plan.data).ok()?.to_owned()));
+            let paths = rewritten
+                .map(|(path, ..)| path.clone())
+                .chain(self.log_paths(node)?);
+            let paths = paths.filter_map(|path| Some(path.strip_prefix(&plan.data).ok()?.to_owned()));
             mount.disk().omit_from_losses(paths.collect());
         }
         let mut disks = disks.iter().filter(|_| !Profile::of(system).syncs_first_start);
@@ -203,9 +206,16 @@ impl Cluster {
         let watcher = thread::Builder::new()
             .name("processes".to_owned())
             .spawn(move || {
+                let mut earlier = [None; 2];
                 while stopped.recv_timeout(real(CLOSELY)) == Err(mpsc::RecvTimeoutError::Timeout) {
-                    // The run repeats this check, and reports any error then.
-                    let _ = cluster.deaths();
+                    // Only new processes are urgent, because the kernel keeps the status of those that were seen. They are
+                    // inspected twice, because a fork may not have executed its program yet.
+                    let newest = procfs::LoadAverage::current().ok().map(|it| it.latest_pid);
+                    if newest.is_none() || newest != earlier[0] {
+                        // The run repeats this check, and reports any error then.
+                        let _ = cluster.deaths();
+                    }
+                    earlier = [earlier[1], newest];
                 }
             });
         watcher
