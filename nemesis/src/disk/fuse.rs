@@ -150,6 +150,7 @@ impl Server {
             let admitted = state
                 .is_open(handle)
                 .and_then(|()| state.admit(by, RequestClass::Other));
+            state.image.pending_syncs.extend(admitted.is_ok().then_some(ino));
             (
                 admitted,
                 state.image.journal.last,

@@ -14,6 +14,7 @@ use nix::errno::Errno;
 use super::content::Content;
 use super::inode::{Attributes, Body, Change, Directory, File, Ino, Inode, Owner};
 use super::journal::{Journal, Undo};
+use super::temporaries::Temporaries;
 
 /// The root directory.
 pub(super) const ROOT: Ino = 1;
@@ -42,6 +43,9 @@ pub(super) struct Image {
     pub(super) syncs: u64,
     /// The current time, which the caller sets before each request.
     pub(super) time: SystemTime,
+    pub(super) temporaries: Temporaries,
+    /// The inode of each sync that has been requested since the last power failure, and has not completed.
+    pub(super) pending_syncs: Vec<Ino>,
 }
 
 impl Image {
@@ -60,6 +64,8 @@ impl Image {
             journal: Journal::default(),
             epoch: 0,
             syncs: 0,
+            temporaries: Temporaries::default(),
+            pending_syncs: Vec::new(),
             time,
         }
     }
@@ -305,7 +311,16 @@ impl Image {
         self.journal.merge_from(first_step);
         self.record_entry_change(parent)?;
         self.record_entry_change(new_parent)?;
+        if self
+            .file(ino)
+            .is_ok_and(|it| it.synced.is_some() && !it.was_renamed)
+        {
+            self.temporaries.note(parent, name.as_ref(), new_name.as_ref());
+        }
         let inode = self.touch(ino)?;
+        if let Body::File(file) = &mut inode.body {
+            file.was_renamed = true;
+        }
         if parent != new_parent {
             inode.directories.insert(new_parent);
             if let Body::Directory(directory) = &mut inode.body {

@@ -80,6 +80,7 @@ pub(super) struct File {
     pub(super) unsynced: Vec<(Sequence, Change)>,
     /// When the node last synced it.
     pub(super) synced: Option<SystemTime>,
+    pub(super) was_renamed: bool,
     /// How many of its unsynced bytes survived the last power failure.
     pub(super) survived: usize,
 }

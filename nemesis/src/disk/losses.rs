@@ -9,6 +9,7 @@ use super::image::{Image, ROOT};
 use super::inode::Ino;
 use super::{DATA, Disk};
 use crate::node::Node;
+use crate::process::matches_log;
 
 /// The prefix of a sentence of evidence about a file that lost data.
 pub const DATA_LOSS: &str = "data loss: ";
@@ -90,17 +91,33 @@ fn sort(losses: &mut [(Option<usize>, &Before)]) {
 }
 
 impl Disk {
-    /// Omits these files of the data directory from the losses, because the harness writes them at each start.
+    /// Omits these files of the data directory from the losses, such as log files. A file name may contain `*`.
     pub fn omit_from_losses(&self, paths: Vec<PathBuf>) {
         self.state().omitted_from_losses = paths;
     }
 
-    /// Call this just before [`lose_power`](Self::lose_power).
+    /// The files whose loss could explain a finding. Call this just before [`lose_power`](Self::lose_power).
     pub(crate) fn inventory(&self) -> Inventory {
         let state = self.state();
         let image = &state.image;
-        let before = |(ino, path)| {
+        let before = |(ino, path): (Ino, PathBuf)| {
             let file = image.file(ino).ok()?;
+            let mut directories = image.get(ino).ok()?.directories.iter();
+            let name = Path::new(path.file_name()?);
+            if !file.was_renamed
+                && directories
+                    .clone()
+                    .any(|it| image.temporaries.contains(*it, name))
+            {
+                return None;
+            }
+            // The last step of a correct replacement was in progress.
+            if file.was_renamed
+                && file.unsynced.is_empty()
+                && directories.any(|it| image.pending_syncs.contains(it))
+            {
+                return None;
+            }
             let since_sync = file
                 .synced
                 .map(|at| image.time.duration_since(at).unwrap_or_default());
@@ -111,9 +128,8 @@ impl Disk {
                 since_sync,
             })
         };
-        let own = files(image)
-            .into_iter()
-            .filter(|(_, path)| !state.omitted_from_losses.contains(path));
+        let is_omitted = |path: &Path| state.omitted_from_losses.iter().any(|it| matches_log(it, path));
+        let own = files(image).into_iter().filter(|(_, path)| !is_omitted(path));
         Inventory(own.filter_map(before).collect())
     }
 

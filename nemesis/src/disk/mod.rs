@@ -56,6 +56,7 @@ mod power;
 mod probe;
 mod state;
 mod syncfs;
+mod temporaries;
 #[cfg(test)]
 mod tests;
 mod watch;

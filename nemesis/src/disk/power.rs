@@ -55,6 +55,9 @@ impl Image {
     ///
     /// As on ext4, it commits the journal only if it needs an uncommitted change, and always for a directory.
     pub(super) fn sync_through(&mut self, ino: Ino, call: SyncCall, last: Sequence) -> Result<(), Errno> {
+        if let Some(index) = self.pending_syncs.iter().position(|it| *it == ino) {
+            self.pending_syncs.swap_remove(index);
+        }
         let (time, committed) = (self.time, self.journal.committed);
         let inode = self.get_mut(ino)?;
         let needed = match call {
@@ -161,6 +164,7 @@ impl Image {
         rng: &mut ChaCha8Rng,
     ) -> Result<Discarded, Errno> {
         self.epoch += 1;
+        self.pending_syncs.clear();
         let lost = match model {
             Model::Journaled => self.recover_journaled(tail, rng),
             Model::Strict => self.recover_strict(tail, rng),

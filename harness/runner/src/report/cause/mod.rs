@@ -3,10 +3,11 @@
 //! It is derived from the stored files alone, so `report` can produce it again. It lists observations, and draws no conclusion.
 
 mod affected;
+mod losses;
 mod onset;
 pub mod stalls;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 
 use splitbrain_check::Operations;
@@ -23,6 +24,7 @@ use crate::logs::merge::role_in_term;
 use crate::logs::{self, source};
 use crate::output::plural;
 use crate::store::RunDirectory;
+use losses::loss_can_explain;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// How many operations, faults and leader changes are listed.
@@ -164,7 +166,7 @@ pub(super) fn explain(
         .unwrap_or(0);
     let first_ns = cause.events.first().map_or(0, |entry| entry.time.min(end_ns));
     let mut start_ns = onset.map_or(first_ns, |it| it.right.start_ns);
-    let nodes = cause
+    let nodes: BTreeSet<String> = cause
         .events
         .iter()
         .filter_map(|entry| entry.node.clone())
@@ -194,8 +196,11 @@ pub(super) fn explain(
             let entry = Entry::new(first.felt_ns().start, None, source::FAULT, text);
             cause.events.push(entry);
         }
-        let lines = listed.iter().flat_map(|fault| describe(results, fault));
-        cause.events.extend(lines);
+        let explains = |node: &str| loss_can_explain(results, cause.anomaly_ns, &nodes, node);
+        let lines = listed
+            .iter()
+            .flat_map(|fault| describe(results, fault, end_ns, explains));
+        cause.events.extend(Vec::from_iter(lines));
         let suspects = stalls::suspects(results, cause.anomaly_ns).into_iter();
         cause
             .events
@@ -224,7 +229,7 @@ pub(super) fn explain(
             .max()
             .map_or(u64::MAX, |at| at.max(end_ns + SECOND_NS / 10)),
         suspect_ns: start_ns..=end_ns,
-        nodes,
+        nodes: nodes.into_iter().collect(),
         bytes_max: if has_passed {
             PASSING_LOG_BYTES_MAX
         } else {
@@ -341,7 +346,13 @@ fn label(fault: &FaultRecord) -> String {
     format!("fault {}:", fault.id)
 }
 
-fn describe(results: &RunResults, fault: &FaultRecord) -> Vec<Entry> {
+/// A fault, and the data that it destroyed before `anomaly_ns` at the nodes whose loss `explains` the anomaly.
+fn describe(
+    results: &RunResults,
+    fault: &FaultRecord,
+    anomaly_ns: u64,
+    explains: impl Fn(&str) -> bool,
+) -> Vec<Entry> {
     let until = fault
         .stop_ns
         .map_or("the end".to_owned(), |at| format!("{:.3} s", at as f64 / 1e9));
@@ -355,7 +366,8 @@ fn describe(results: &RunResults, fault: &FaultRecord) -> Vec<Entry> {
     };
     let injection = fault.injection().map_or(",".to_owned(), |it| format!(", {it}"));
     let summary = format!("{} {what}{trigger}{injection} until {until}", label(fault));
-    let all = &fault.data_losses;
+    let mut all = fault.data_losses.clone();
+    all.retain(|(node, _)| fault.start_ns <= anomaly_ns && explains(node));
     let of_nodes = all.chunk_by(|a, b| a.0 == b.0);
     let listed = of_nodes
         .take(DISKS_MAX)
@@ -447,7 +459,7 @@ mod tests {
             ..RunResults::default()
         };
         let mut cause = Cause::default();
-        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results, &results.faults[1]));
+        (cause.anomaly_ns, cause.events) = (Some(20), describe(&results, &results.faults[1], 20, |_| true));
         let counted = Entry::new(1, None, source::FAULT, "1 more fault".to_owned());
         cause.events.push(counted);
         let named = named_faults(&cause, &results);
@@ -562,7 +574,7 @@ mod tests {
             faults: vec![fault],
             ..RunResults::default()
         };
-        let [cause, loss] = &describe(&results, &results.faults[0])[..] else {
+        let [cause, loss] = &describe(&results, &results.faults[0], u64::MAX, |_| true)[..] else {
             panic!("it has two lines")
         };
         assert_eq!(loss.time, 2 * SECOND_NS);
