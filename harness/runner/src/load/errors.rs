@@ -50,8 +50,13 @@ impl Errors {
     /// Records the error of a request.
     pub(super) fn report(&self, request: &Request, now_ns: u64, completion: &Completion) {
         match completion.error.filter(|_| completion.text.is_empty()) {
-            Some(code) => self.log(request, now_ns, &code.to_string()),
-            None => self.log(request, now_ns, &completion.text),
+            Some(code) => self.log(request, now_ns, &code.to_string(), false),
+            None => self.log(
+                request,
+                now_ns,
+                &completion.text,
+                !is_unanswered(completion.error),
+            ),
         }
         // The driver produced this message, not the server.
         if !is_unanswered(completion.error) {
@@ -68,17 +73,18 @@ impl Errors {
             None => "a success".to_owned(),
             Some(_) => format!("`{:.MESSAGE_CHARS_MAX$}`", completion.text),
         };
-        self.log(request, now_ns, &format!("late response: {response}"));
+        let is_error = completion.error.is_some() && !is_unanswered(completion.error);
+        self.log(request, now_ns, &format!("late response: {response}"), is_error);
         self.keep(request, || {
             format!("timed out, and its late response was {response}")
         });
         response
     }
 
-    fn log(&self, request: &Request, now_ns: u64, text: &str) {
+    fn log(&self, request: &Request, now_ns: u64, text: &str, is_response: bool) {
         if let Some(Some(log)) = self.log.get() {
             let text = format!("process {}: {}: {text}", request.process, request.f);
-            log.report(now_ns, request.node.as_deref(), request.key, text);
+            log.report(now_ns, request.node.as_deref(), request.key, text, is_response);
         }
     }
 

@@ -15,10 +15,11 @@ use splitbrain_clock::real;
 use splitbrain_reports::event_log::Entry;
 
 use super::changes::Changes;
-use super::follower::{Follower, clean};
+use super::follower::{Follower, Read, clean};
+use super::search::{COMMANDS, Search};
 use super::source;
 use crate::history::Clock;
-use crate::store::limits::{cut_middle, deallocate_middle};
+use crate::store::limits::{MAX_LOG, cut_middle, deallocate_middle};
 use crate::store::{LOGS, RunDirectory};
 
 /// The least time between two reads, and so the resolution of the times of a busy log.
@@ -32,15 +33,26 @@ const REST_FACTOR: u32 = 4;
 /// Client errors beyond this many are dropped until the thread has caught up.
 const ERRORS_QUEUED_MAX: usize = 10_000;
 /// The output of the commands on the clients' side, in the run's directory.
-const COMMAND_LOGS: [&str; 4] = ["actions", "after-start", "clients", "commands"];
+const COMMAND_LOGS: [&str; 4] = ["actions", "after-start", "clients", COMMANDS];
 
 /// Where clients report their errors, without waiting.
 #[derive(Clone, Debug)]
-pub(crate) struct ClientErrors(SyncSender<Option<Entry>>);
+pub(crate) struct ClientErrors(SyncSender<Option<Entry>>, Search);
 
 impl ClientErrors {
-    pub(crate) fn report(&self, time_ns: u64, node: Option<&str>, key: Option<u64>, text: String) {
+    /// Only an error that `is_response` is searched. The others, such as timeouts, are in the words of the harness.
+    pub(crate) fn report(
+        &self,
+        time_ns: u64,
+        node: Option<&str>,
+        key: Option<u64>,
+        text: String,
+        is_response: bool,
+    ) {
         let mut entry = Entry::new(time_ns, node, source::CLIENT, text);
+        if is_response {
+            self.1.line(&entry, time_ns, entry.text.as_bytes());
+        }
         entry.key = key.map(|key| key.to_string());
         let _ = self.0.try_send(Some(entry));
     }
@@ -56,12 +68,14 @@ pub(crate) struct Capture {
 
 impl Capture {
     /// Follows the output of `nodes` and of commands, and the `files` of each node. No copy exceeds `limit` bytes.
+    /// Every line passes through `search`.
     pub(crate) fn start(
         run: &RunDirectory,
         nodes: &[String],
         files: &[(String, PathBuf)],
         clock: Clock,
         limit: u64,
+        search: &Search,
     ) -> io::Result<Self> {
         // The limit on a node's output frees its middle, which must not be read.
         let follow = |node: Option<&str>, source: &str, path| {
@@ -106,10 +120,16 @@ impl Capture {
                 changes: Changes::new(followers.len()),
                 followers,
                 copies: copies(),
+                search: search.clone(),
             };
             let stopped = stopped.try_clone()?;
             threads.push(thread().spawn(move || {
-                copier.run(clock, interval, &stopped)?;
+                let copied = copier.run(clock, interval, &stopped);
+                copied.inspect_err(|error| {
+                    copier.search.gap(format!(
+                        "the logs were not searched to their end: {error}; free space in the store"
+                    ));
+                })?;
                 match is_named && copier.copies.files.is_empty() {
                     true => Err(io::Error::other(
                         "no file that `logs` names has a line; give paths relative to the data directory",
@@ -121,13 +141,13 @@ impl Capture {
         let ((errors, received), copies) = (mpsc::sync_channel(ERRORS_QUEUED_MAX), copies());
         threads.push(thread().spawn(move || copy_errors(&received, copies, &stopped))?);
         Ok(Self {
-            errors: ClientErrors(errors),
+            errors: ClientErrors(errors, search.clone()),
             stop,
             threads,
         })
     }
 
-    /// Copies the remaining lines. The nodes must have exited, and their disks must still be mounted.
+    /// Copies the remaining lines. The disks of the nodes must still be mounted.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         // These fail only if the threads have ended with errors of their own.
         let _ = self.stop.write(&[0]);
@@ -178,6 +198,7 @@ struct Copier {
     followers: Vec<(Entry, Follower)>,
     changes: Changes,
     copies: Copies,
+    search: Search,
 }
 
 impl Copier {
@@ -199,8 +220,16 @@ impl Copier {
         let mut result = Ok(());
         for (log, (origin, follower)) in self.followers.iter_mut().enumerate() {
             if is_last || self.changes.take(log, follower.pattern()) || follower.is_behind() {
-                follower.poll(clock.now_ns(), is_last, &mut |time, text| {
-                    if result.is_ok() {
+                follower.poll(clock.now_ns(), is_last, &mut |time, read| {
+                    match read {
+                        Read::Line(line) => self.search.line(origin, time, line),
+                        Read::Skipped(_) => {
+                            self.search.gap(format!(
+                                "a log was shortened before it could be searched; raise {MAX_LOG}"
+                            ));
+                        }
+                    }
+                    if let (Ok(()), Some(text)) = (&result, read.text()) {
                         result = self.copies.write(origin, Entry::new(time, None, "", text));
                     }
                 });

@@ -11,6 +11,8 @@ use splitbrain_drivers::secrets::{Length, truncated};
 
 /// A longer line is truncated.
 const LINE_BYTES_MAX: usize = 4096;
+/// A longer line is split.
+const UNSPLIT_BYTES_MAX: usize = 16 << 20;
 /// How much one poll reads of a file, so that a flood does not delay the other files.
 const POLL_BYTES_MAX: u64 = 256 << 10;
 /// How many bytes identify the content of a file that may be truncated and rewritten.
@@ -18,8 +20,28 @@ const HEAD_BYTES: u64 = 64;
 /// A line without a newline counts as complete after this time.
 const UNFINISHED_NS: u64 = 1_000_000_000;
 
-/// Receives the time and the text of each line.
-pub(super) type Sink<'a> = &'a mut dyn FnMut(u64, String);
+/// What a follower reads.
+#[derive(Clone, Copy)]
+pub(super) enum Read<'a> {
+    Line(&'a [u8]),
+    /// The number of bytes that it did not read, because the log grew too fast.
+    Skipped(u64),
+}
+
+impl Read<'_> {
+    /// The text that is stored. A blank line is not.
+    pub(super) fn text(self) -> Option<String> {
+        match self {
+            Self::Line(line) => Some(clean(line)).filter(|text| !text.is_empty()),
+            Self::Skipped(bytes) => Some(format!(
+                "[splitbrain skipped {bytes} bytes: the log grew too fast]"
+            )),
+        }
+    }
+}
+
+/// Receives each line with its time.
+pub(super) type Sink<'a> = &'a mut dyn FnMut(u64, Read<'_>);
 
 /// The files that match one path, whose last component may contain one `*`.
 pub(super) struct Follower {
@@ -127,8 +149,7 @@ struct Input {
     offset: u64,
     /// Each length beyond `offset` that the file had, with the time at which it was seen.
     marks: VecDeque<(u64, u64)>,
-    /// The start of the current line, and when its last byte was seen. It is longer than a stored line, so that a secret at the
-    /// end of that is still recognized.
+    /// The start of the current line, and when its last byte was seen.
     line: Vec<u8>,
     line_ns: u64,
 }
@@ -162,13 +183,7 @@ impl Input {
         {
             let offset = length - backlog_max / 2;
             self.finish_line(sink);
-            sink(
-                self.marks[0].1,
-                format!(
-                    "[splitbrain skipped {} bytes: the log grew too fast]",
-                    offset - self.offset
-                ),
-            );
+            sink(self.marks[0].1, Read::Skipped(offset - self.offset));
             self.offset = offset;
             self.marks.retain(|(length, _)| *length > offset);
         }
@@ -183,9 +198,8 @@ impl Input {
             (self.offset, self.line_ns) = (end, seen_ns);
             self.marks.pop_front_if(|_| end == length);
             for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-                let room = 2 * LINE_BYTES_MAX - self.line.len();
-                self.line.extend_from_slice(&piece[..piece.len().min(room)]);
-                if piece.ends_with(b"\n") {
+                self.line.extend_from_slice(piece);
+                if piece.ends_with(b"\n") || self.line.len() >= UNSPLIT_BYTES_MAX {
                     self.finish_line(sink);
                 }
             }
@@ -219,19 +233,30 @@ impl Input {
     }
 
     fn finish_line(&mut self, sink: Sink<'_>) {
-        let text = clean(&self.line);
-        self.line.clear();
-        if !text.is_empty() {
-            sink(self.line_ns, text);
+        if !self.line.is_empty() {
+            sink(self.line_ns, Read::Line(&self.line));
+            self.line.clear();
         }
     }
 }
 
-/// A line as it is stored: valid UTF-8 of limited length, without terminal escapes and secrets.
-pub(super) fn clean(line: &[u8]) -> String {
-    let text = anstream::adapter::strip_str(&String::from_utf8_lossy(line)).to_string();
-    let text = truncated(&text, Length::Bytes(LINE_BYTES_MAX), "…");
+/// A line as valid UTF-8, without terminal escapes and its line end.
+pub(super) fn plain(line: &[u8]) -> String {
+    let mut text = anstream::adapter::strip_str(&String::from_utf8_lossy(line)).to_string();
+    text.truncate(text.trim_end().len());
+    text
+}
+
+/// A [`plain`] line as it is stored: printable, of limited length, and without secrets.
+pub(super) fn shortened(text: &str) -> String {
+    // A secret at the end of the stored part is still recognized.
+    let start = &text[..text.floor_char_boundary(2 * LINE_BYTES_MAX)];
+    let text = truncated(start, Length::Bytes(LINE_BYTES_MAX), "…");
     crate::output::printable(text.trim_end()).replace('\n', " ")
+}
+
+pub(super) fn clean(line: &[u8]) -> String {
+    shortened(&plain(line))
 }
 
 #[cfg(test)]
@@ -252,8 +277,8 @@ mod tests {
 
     fn poll(follower: &mut Follower, now_ns: u64, is_last: bool) -> Vec<String> {
         let mut lines = Vec::new();
-        follower.poll(now_ns, is_last, &mut |time, text| {
-            lines.push(format!("{time} {text}"));
+        follower.poll(now_ns, is_last, &mut |time, read| {
+            lines.extend(read.text().map(|text| format!("{time} {text}")));
         });
         lines
     }

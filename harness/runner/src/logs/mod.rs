@@ -10,6 +10,7 @@ mod follower;
 pub(crate) mod merge;
 pub(crate) mod operations;
 mod pattern;
+pub(crate) mod search;
 
 pub use merge::{timeline, untimed_lines};
 pub use operations::of_key;

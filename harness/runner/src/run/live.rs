@@ -35,7 +35,7 @@ use crate::faults::nemesis::{Context, Nemesis};
 use crate::faults::quiet::Quiet;
 use crate::history::Pen;
 use crate::load::Load;
-use crate::logs::capture::ClientErrors;
+use crate::logs::capture::Capture;
 use crate::recording::{EarlyStop, Event, Journal, LoadFigures, Reach, Symptoms, Unserved};
 use crate::suite::Suite;
 use crate::units::Span;
@@ -70,8 +70,8 @@ pub(super) struct Stage {
     pub(super) interrupted: watch::Receiver<Option<Exit>>,
     /// Shown meanwhile.
     pub(super) progress: Progress,
-    /// Where the errors of clients are logged.
-    pub(super) client_errors: Option<ClientErrors>,
+    /// Copies the logs, and the errors of clients.
+    pub(super) logs: Option<Capture>,
     /// See [`RunDirectory::recovering`](crate::store::RunDirectory::recovering).
     pub(super) recovering: std::path::PathBuf,
     /// See [`RunDirectory::end_of_load`](crate::store::RunDirectory::end_of_load). `None` if the load must be complete.
@@ -158,7 +158,7 @@ impl Stage {
             Ok(false) => Ok(()),
             Err(failure) => Err(failure),
         };
-        journal.record_all(self.suite.take().map(|suite| Event::Suite(suite.end())));
+        self.end_suite_and_logs();
         watchers.shutdown().await;
         journal.record(Event::Symptoms(Symptoms::of(&self.cluster, &view)));
         for still in view.take_all_still() {
@@ -293,7 +293,9 @@ impl Stage {
         let meter = (splitbrain_clock::speed() > 1).then(Meter::start).transpose();
         let meter = meter.map_err(|error| host("starting to measure the load", &error))?;
         let load = Load::of(&self.plan, view, self.pen.clone())?;
-        load.errors.log.get_or_init(|| self.client_errors.clone());
+        load.errors
+            .log
+            .get_or_init(|| self.logs.as_ref().map(|it| it.errors.clone()));
         sources.iter_mut().for_each(|source| source.start(self, &load));
         self.journal.record(Event::LoadStarted { time_ns: start_ns });
         let failovers = Failovers::new(&self.plan, Arc::clone(view), Arc::clone(&load));

@@ -25,6 +25,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::history::{Clock, Encoding, Recorder};
 use crate::logs::capture::Capture;
+use crate::logs::search::Search;
 use crate::recording::{self, CorruptedFile, Event, Journal, Setting, Teardown};
 use crate::store::limits::Limits;
 use crate::store::{RunDirectory, system_files};
@@ -83,7 +84,7 @@ pub(super) fn stage(
         journal,
         interrupted,
         progress: Progress::start(),
-        client_errors: None,
+        logs: None,
         recovering: directory.recovering(),
         end_of_load: None,
     };
@@ -109,8 +110,13 @@ pub(super) async fn record(
         stage.pen.clock(),
         stage.interrupted.clone(),
     );
-    let logs = capture_logs(directory, &cluster, clock)?;
-    stage.client_errors = Some(logs.errors.clone());
+    let search = stage.suite.as_ref().map(|it| it.search.clone());
+    stage.logs = Some(capture_logs(
+        directory,
+        &cluster,
+        clock,
+        &search.unwrap_or_default(),
+    )?);
     let has_wrapper = plan.spec().may_have_wrapper();
     let watcher = has_wrapper.then(|| cluster.watch_closely()).transpose()?;
     let (plan, rejection) = stage.execute().await;
@@ -130,8 +136,25 @@ pub(super) async fn record(
         Ok(tally) => journal.record(Event::HistoryClosed(tally)),
         Err(error) => journal.record_error(format!("the history cannot be written: {error}")),
     }
-    tear_down(&plan, &cluster, logs, journal);
+    tear_down(&plan, &cluster, journal);
     rejection.map_or(Ok(Ended { plan, interrupts }), Err)
+}
+
+impl Stage {
+    /// Ends both while the nodes still run: what a node logs about the teardown of its peers is not part of the test.
+    pub(super) fn end_suite_and_logs(&mut self) {
+        let mut finish_capture = || {
+            if let Some(Err(error)) = self.logs.take().map(Capture::finish) {
+                self.journal.record(Event::Note(format!(
+                    "the event log is incomplete: {error}; the output of the nodes is in nodes/"
+                )));
+            }
+        };
+        match self.suite.take() {
+            Some(suite) => self.journal.record(Event::Suite(suite.end(finish_capture))),
+            None => finish_capture(),
+        }
+    }
 }
 
 fn record_coverage(
@@ -155,7 +178,7 @@ fn record_build(plan: &Plan, journal: &Journal) -> Result<()> {
     Ok(())
 }
 
-fn tear_down(plan: &Plan, cluster: &Cluster, logs: Capture, journal: &Journal) {
+fn tear_down(plan: &Plan, cluster: &Cluster, journal: &Journal) {
     // The teardown may read these files too.
     let corrupted_files = cluster.corrupted_files();
     // From here on, times and limits are real.
@@ -163,11 +186,6 @@ fn tear_down(plan: &Plan, cluster: &Cluster, logs: Capture, journal: &Journal) {
     let began = Instant::now();
     let (crashes, killed) = cluster.deployment.stop(cluster);
     let duration = began.elapsed();
-    if let Err(error) = logs.finish() {
-        journal.record(Event::Note(format!(
-            "the event log is incomplete: {error}; the output of the nodes is in nodes/"
-        )));
-    }
     let (ended, has_started) = (
         recording::ended(&crashes),
         journal.facts().load_start_ns.is_some(),
@@ -212,7 +230,12 @@ fn tear_down(plan: &Plan, cluster: &Cluster, logs: Capture, journal: &Journal) {
     }
 }
 
-fn capture_logs(directory: &RunDirectory, cluster: &Cluster, clock: Clock) -> Result<Capture> {
+fn capture_logs(
+    directory: &RunDirectory,
+    cluster: &Cluster,
+    clock: Clock,
+    search: &Search,
+) -> Result<Capture> {
     let nodes: Vec<String> = cluster.all_nodes().iter().map(ToString::to_string).collect();
     let mut files = Vec::new();
     for node in cluster.all_nodes() {
@@ -223,6 +246,13 @@ fn capture_logs(directory: &RunDirectory, cluster: &Cluster, clock: Clock) -> Re
                 .map(|path| (node.to_string(), path)),
         );
     }
-    Capture::start(directory, &nodes, &files, clock, Limits::from_environment()?.log)
-        .map_err(|error| crate::failure::host("starting to capture the logs", &error))
+    Capture::start(
+        directory,
+        &nodes,
+        &files,
+        clock,
+        Limits::from_environment()?.log,
+        search,
+    )
+    .map_err(|error| crate::failure::host("starting to capture the logs", &error))
 }

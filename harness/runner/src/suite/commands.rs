@@ -17,6 +17,7 @@ use super::ledger::{COMMAND, Ledger};
 use super::selection::TestCommand;
 use super::watch::Watcher;
 use crate::cluster::exec::{End, Execution};
+use crate::logs::search::COMMAND_HEADING;
 use crate::store::COMMANDS_LOG;
 
 /// How much of each command's output the log gets, and its own size limit.
@@ -218,7 +219,7 @@ impl<'a> Executor<'a> {
             .node
             .map_or_else(String::new, |node| format!(" on {}", Node(node)));
         let mut text = format!(
-            "== {start:.3} s to {end:.3} s: {}{node} {how}\n",
+            "{COMMAND_HEADING}{start:.3} s to {end:.3} s: {}{node} {how}\n",
             running.command.task.name
         );
         text.extend(
@@ -228,7 +229,7 @@ impl<'a> Executor<'a> {
         );
         *length += text.len();
         if *length >= LOG_BYTES_MAX {
-            text += "== the log has reached its size limit\n";
+            text += &format!("{COMMAND_HEADING}the log has reached its size limit\n");
         }
         file.write_all(text.as_bytes())
     }

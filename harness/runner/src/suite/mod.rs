@@ -10,6 +10,7 @@ mod tail;
 mod watch;
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::mpsc::Receiver;
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 
@@ -21,6 +22,7 @@ use crate::config::suite::Settings;
 use crate::failure::{Result, host};
 use crate::faults::quiet::Quiet;
 use crate::history::Clock;
+use crate::logs::search::{Found, Search};
 use crate::recording::{Journal, SuiteOutcome};
 
 /// The steps of a suite, in order. Any of them can be skipped by ending it.
@@ -50,11 +52,13 @@ struct Signals {
 /// A suite in progress.
 pub(crate) struct Suite {
     signals: Arc<Signals>,
-    thread: Option<JoinHandle<SuiteOutcome>>,
+    /// The search that the capture of the logs must apply.
+    pub(crate) search: Search,
+    thread: Option<JoinHandle<(ledger::Ledger, Context)>>,
 }
 
 impl Suite {
-    /// Starts watching the nodes' output, if the system has a suite.
+    /// Starts the thread, if the system has a suite.
     pub(crate) fn start(
         test: &Plan,
         cluster: &Arc<Cluster>,
@@ -66,7 +70,9 @@ impl Suite {
             return Ok(None);
         };
         let signals = Arc::<Signals>::default();
+        let (search, found) = Search::new(settings.forbidden_logs.clone());
         let context = Context {
+            found,
             settings,
             signals: Arc::clone(&signals),
             cluster: Arc::clone(cluster),
@@ -76,9 +82,10 @@ impl Suite {
         };
         let thread = thread::Builder::new()
             .name("suite".to_owned())
-            .spawn(move || steps::run(&context));
+            .spawn(move || (steps::run(&context), context));
         Ok(Some(Self {
             signals,
+            search,
             thread: Some(thread.map_err(|error| host("starting the test suite", &error))?),
         }))
     }
@@ -102,16 +109,19 @@ impl Suite {
     }
 
     /// Kills the remaining commands. Must be called while the nodes still run, or commands would fail for that reason.
-    pub(crate) fn end(mut self) -> SuiteOutcome {
+    /// `finish_capture` must search the rest of the logs, which include the output of those commands.
+    pub(crate) fn end(mut self, finish_capture: impl FnOnce()) -> SuiteOutcome {
         self.order(Step::End);
         let panicked = || SuiteOutcome {
             error: Some("the test suite panicked".to_owned()),
             ..SuiteOutcome::default()
         };
-        self.thread
-            .take()
-            .and_then(|thread| thread.join().ok())
-            .unwrap_or_else(panicked)
+        let ended = self.thread.take().and_then(|thread| thread.join().ok());
+        finish_capture();
+        ended.map_or_else(panicked, |(mut ledger, context)| {
+            context.take_forbidden_lines(&mut ledger);
+            ledger.outcome
+        })
     }
 }
 
@@ -123,6 +133,7 @@ impl Drop for Suite {
 
 /// What the thread of a suite works with.
 struct Context {
+    found: Receiver<Found>,
     settings: Settings,
     signals: Arc<Signals>,
     cluster: Arc<Cluster>,

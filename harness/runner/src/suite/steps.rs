@@ -12,13 +12,13 @@ use splitbrain_reports::assertions::Status;
 use splitbrain_systems::Phase;
 
 use super::commands::Executor;
-use super::ledger::{COMMAND, FORBIDDEN_LOG};
+use super::ledger::{COMMAND, FORBIDDEN_LOG, Ledger};
 use super::selection::{Role, TestCommand, other_templates, pick, select};
 use super::{Context, Step};
 use crate::cluster::sdk;
 use crate::cluster::supervisor::{self, REPEAT_DELAY};
 use crate::output::plural;
-use crate::recording::{Event, SuiteOutcome};
+use crate::recording::Event;
 use crate::workload::Random;
 
 const TICK: Duration = Duration::from_millis(20);
@@ -53,7 +53,7 @@ struct Steps<'a> {
 }
 
 /// Takes the steps as they are ordered.
-pub(super) fn run(context: &Context) -> SuiteOutcome {
+pub(super) fn run(context: &Context) -> Ledger {
     let declared = context.cluster.tests().iter();
     let mut steps = Steps {
         context,
@@ -78,7 +78,7 @@ pub(super) fn run(context: &Context) -> SuiteOutcome {
         thread::sleep(TICK);
     }
     executor.resolve_suspects();
-    let mut outcome = executor.ledger.outcome;
+    let mut ledger = executor.ledger;
     for (count, noun, what) in [
         (
             executor.interrupted,
@@ -91,11 +91,12 @@ pub(super) fn run(context: &Context) -> SuiteOutcome {
             "suspended the faults",
         ),
     ] {
-        outcome
+        ledger
+            .outcome
             .notes
             .extend((count > 0).then(|| format!("{} {what}", plural(count, noun))));
     }
-    outcome
+    ledger
 }
 
 impl Steps<'_> {

@@ -1,4 +1,4 @@
-//! Reading what the programs of a run write: their SDK output, their logs, and their requests for quiet periods.
+//! Reading what the programs of a run write: their SDK output, their forbidden log lines, and their requests for quiet periods.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,18 +13,16 @@ use super::Context;
 use super::ledger::Ledger;
 use super::tail::Tail;
 use crate::cluster::{exec, sdk};
+use crate::logs::search::Found;
 use crate::store::LOGS;
 
 const DETAILS_CHARS_MAX: usize = 4_000;
 const LOG_LINES: usize = 20;
-/// No program writes a line of this length with NUL bytes in it, but the gap in an oversized log reads like one.
-const GAP_MIN: usize = 4_096;
 
 /// A node, or the clients' side.
 struct Place {
     node: Option<u16>,
     outputs: Vec<Tail>,
-    logs: Vec<Tail>,
 }
 
 pub(super) struct Watcher<'a> {
@@ -35,6 +33,38 @@ pub(super) struct Watcher<'a> {
 }
 
 impl Context {
+    /// The standard output and the standard error of a node.
+    fn output_of(&self, node: Option<u16>) -> Vec<PathBuf> {
+        let dir = node.map(|node| {
+            self.cluster
+                .directory()
+                .join("nodes")
+                .join(Node(node).to_string())
+        });
+        dir.iter().flat_map(|dir| LOGS.map(|log| dir.join(log))).collect()
+    }
+
+    /// Records what the search of the logs has found since the last call.
+    pub(super) fn take_forbidden_lines(&self, ledger: &mut Ledger) {
+        for found in self.found.try_iter() {
+            let (line, pattern) = match found {
+                Found::Line(line, pattern) => (line, pattern),
+                Found::Gap(reason) => {
+                    ledger.doubt(reason);
+                    continue;
+                }
+            };
+            ledger.forbid(&pattern, &line.text, &|| {
+                let mut nodes = self.cluster.all_nodes().into_iter();
+                let node = nodes.find(|it| it.to_string() == line.place()).map(|it| it.0);
+                Violation {
+                    at_ns: line.time,
+                    ..self.violation(node, &line.text, &self.output_of(node))
+                }
+            });
+        }
+    }
+
     /// A violation that is seen now.
     pub(super) fn violation(&self, node: Option<u16>, details: &str, logs: &[PathBuf]) -> Violation {
         let place = node.map_or_else(
@@ -58,22 +88,9 @@ impl Context {
 
 impl<'a> Watcher<'a> {
     pub(super) fn new(context: &'a Context) -> Self {
-        let place = |node: Option<u16>| {
-            let dir = node.map(|node| {
-                context
-                    .cluster
-                    .directory()
-                    .join("nodes")
-                    .join(Node(node).to_string())
-            });
-            let logs = dir
-                .iter()
-                .flat_map(|dir| LOGS.map(|log| Tail::new(dir.join(log))));
-            Place {
-                node,
-                outputs: Vec::new(),
-                logs: logs.collect(),
-            }
+        let place = |node| Place {
+            node,
+            outputs: Vec::new(),
         };
         let nodes = context.cluster.all_nodes().into_iter().map(|node| Some(node.0));
         Self {
@@ -93,7 +110,8 @@ impl<'a> Watcher<'a> {
         is_last: bool,
     ) {
         let context = self.context;
-        for Place { node, outputs, logs } in &mut self.places {
+        context.take_forbidden_lines(ledger);
+        for Place { node, outputs } in &mut self.places {
             let files = fs::read_dir(sdk::dir(&exec::state_of(*node)))
                 .into_iter()
                 .flatten()
@@ -105,12 +123,11 @@ impl<'a> Watcher<'a> {
                     self.quiet_periods += u64::from(grant_quiet(context, ledger, &path));
                 }
             }
-            let node_logs: Vec<PathBuf> = logs.iter().map(|tail| tail.path.clone()).collect();
             let of_commands = commands
                 .iter()
                 .filter(|(at, _)| at == node)
                 .map(|(_, log)| log.clone());
-            let all_logs: Vec<PathBuf> = node_logs.iter().cloned().chain(of_commands).collect();
+            let all_logs: Vec<PathBuf> = context.output_of(*node).into_iter().chain(of_commands).collect();
             for tail in outputs.iter_mut() {
                 if tail.rewind_if_rewritten() {
                     ledger.doubt("a program overwrote SDK output, so assertions may be lost; let each command run one program with an SDK".to_owned());
@@ -120,28 +137,6 @@ impl<'a> Watcher<'a> {
                 });
             }
             outputs.retain(|tail| !closed.contains(&tail.path) || fs::remove_file(&tail.path).is_err());
-            for tail in logs
-                .iter_mut()
-                .filter(|_| !context.settings.forbidden_logs.is_empty())
-            {
-                tail.read(is_last, &mut |line| {
-                    if line.len() >= GAP_MIN && line.contains('\0') {
-                        ledger.doubt(
-                            "a log was shortened before it could be searched; raise SPLITBRAIN_MAX_LOG_MIB"
-                                .to_owned(),
-                        );
-                    }
-                    for pattern in context
-                        .settings
-                        .forbidden_logs
-                        .iter()
-                        .filter(|pattern| pattern.is_match(line))
-                    {
-                        let violation = || context.violation(*node, line, &node_logs);
-                        ledger.forbid(pattern.as_str(), line, &violation);
-                    }
-                });
-            }
         }
     }
 }
