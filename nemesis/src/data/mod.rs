@@ -2,15 +2,18 @@
 //! no FUSE disk.
 
 mod contents;
+mod links;
 mod reads;
 
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use contents::Contents;
+pub use links::{is_mount_point, unshare};
 pub use reads::CorruptedFile;
 use reads::Reads;
 
@@ -76,15 +79,19 @@ impl DataDirectory {
         self.state().reads.files()
     }
 
-    /// The relative paths of the regular files of 1 to `BYTES_MAX` bytes, in order. Symbolic links are not followed,
-    /// because they may lead out of the directory.
+    /// The relative paths of the regular files of 1 to `BYTES_MAX` bytes, in order. Symbolic links and mounts are not
+    /// followed, because they may lead out of the directory.
     pub(crate) fn files(&self) -> io::Result<Vec<PathBuf>> {
         let mut files = Vec::new();
-        let mut directories = Vec::from_iter(self.root.is_dir().then(PathBuf::new));
+        let is_own = self.root.symlink_metadata().is_ok_and(|it| it.is_dir());
+        let mut directories = Vec::from_iter(is_own.then(PathBuf::new));
         while let Some(directory) = directories.pop() {
             for entry in fs::read_dir(self.root.join(&directory))? {
                 let entry = entry?;
                 let (path, metadata) = (directory.join(entry.file_name()), entry.metadata()?);
+                if is_mount_point(&entry.path()) {
+                    continue;
+                }
                 if metadata.is_dir() {
                     directories.push(path);
                 } else if metadata.is_file() && (1..=BYTES_MAX).contains(&metadata.len()) {
@@ -118,6 +125,22 @@ impl DataDirectory {
         }
     }
 
+    /// Overwrites a file. Its other names in the directory change too, as on a real disk, unless it has one elsewhere.
+    fn write(&self, file: &Path, contents: &Contents) -> io::Result<()> {
+        let path = self.root.join(file);
+        let about = path.symlink_metadata()?;
+        let is_same = |other: &&PathBuf| {
+            self.root
+                .join(other)
+                .metadata()
+                .is_ok_and(|it| it.ino() == about.ino())
+        };
+        if about.nlink() > 1 && about.nlink() > self.files()?.iter().filter(is_same).count() as u64 {
+            unshare(&path)?;
+        }
+        contents.write(&path)
+    }
+
     /// Replaces the `original` contents of a file, and checks the result. The node must be down.
     pub(crate) fn corrupt(
         &self,
@@ -126,7 +149,7 @@ impl DataDirectory {
         original: Contents,
         corrupted: Contents,
     ) -> io::Result<()> {
-        corrupted.write(&self.root.join(file))?;
+        self.write(file, &corrupted)?;
         if self.read(file)?.as_ref() != Some(&corrupted) {
             return Err(io::Error::other(format!(
                 "{} does not contain what was written to it",
@@ -163,7 +186,7 @@ impl DataDirectory {
         let mut has_reverted = false;
         for change in changes.into_iter().rev() {
             if self.read(&change.file)? == Some(change.corrupted) {
-                change.original.write(&self.root.join(&change.file))?;
+                self.write(&change.file, &change.original)?;
                 self.state().reads.forget(&change.file);
                 has_reverted = true;
             }
@@ -186,6 +209,22 @@ mod tests {
             corrupted,
         )
         .unwrap();
+    }
+
+    #[test]
+    fn a_hard_link_outside_the_directory_is_not_corrupted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("data")).unwrap();
+        for (original, link) in [("seed", "data/seeded"), ("data/table", "data/checkpoint")] {
+            fs::write(path(original), b"bb").unwrap();
+            fs::hard_link(path(original), path(link)).unwrap();
+        }
+        let data = DataDirectory::new(path("data"));
+        flip(&data, "seeded", 0);
+        flip(&data, "table", 0);
+        let contents = ["seed", "data/seeded", "data/checkpoint"].map(|name| fs::read(path(name)).unwrap());
+        assert_eq!(contents, [b"bb", b"cb", b"cb"]);
     }
 
     #[test]

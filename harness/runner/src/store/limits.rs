@@ -14,6 +14,7 @@ use std::time::Duration;
 use nix::fcntl::{FallocateFlags, fallocate};
 
 use splitbrain_clock::real;
+use splitbrain_nemesis::data::is_mount_point;
 
 use super::{LOGS, RunDirectory};
 use crate::failure::{Failure, Result};
@@ -158,8 +159,16 @@ fn middle(length: u64, limit: u64) -> Option<(u64, u64)> {
 
 pub(crate) fn deallocate_middle(log: &Path, limit: u64) -> io::Result<()> {
     match middle(fs::metadata(log)?.len(), limit) {
-        Some((start, end)) => punch_hole(&File::options().write(true).open(log)?, start, end),
+        Some((start, end)) => punch_hole(&open_unlinked(log)?, start, end),
         None => Ok(()),
+    }
+}
+
+/// Opens a file for a change in place. It fails for a link, whose other name may be a file of the user.
+fn open_unlinked(path: &Path) -> io::Result<File> {
+    match path.symlink_metadata()? {
+        about if about.is_file() && about.nlink() == 1 => File::options().read(true).write(true).open(path),
+        _ => Err(io::Error::other("the file is a link")),
     }
 }
 
@@ -182,8 +191,8 @@ pub(crate) fn cut_middle(log: &Path, limit: u64) -> io::Result<bool> {
     let Some((start, end)) = middle(length, limit) else {
         return Ok(false);
     };
-    let part = log.with_added_extension("part");
-    let mut short = File::create(&part)?;
+    let part = log.with_added_extension("splitbrain-part");
+    let mut short = File::create_new(&part)?;
     short.write_all(&read_range(&file, 0, start)?)?;
     writeln!(short, "\n[splitbrain dropped {} bytes here]", end - start)?;
     short.write_all(&read_range(&file, end, length)?)?;
@@ -236,11 +245,14 @@ fn limit_data(dir: &Path, limit: u64) -> io::Result<bool> {
     Ok(!dropped.is_empty())
 }
 
-/// The regular files below a directory. Symbolic links are not followed.
+/// The regular files below a directory. Symbolic links and mounts are not followed.
 fn collect_files(dir: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let kind = entry.file_type()?;
+        if is_mount_point(&entry.path()) {
+            continue;
+        }
         if kind.is_dir() {
             collect_files(&entry.path(), files)?;
         } else if kind.is_file() {
@@ -258,7 +270,7 @@ fn allocated(path: &Path) -> u64 {
 /// Turns runs of zeros into holes, which read the same.
 fn deallocate_zeros(path: &Path) -> io::Result<()> {
     static ZEROS: [u8; CHUNK] = [0; CHUNK];
-    let file = File::options().read(true).write(true).open(path)?;
+    let file = open_unlinked(path)?;
     let length = file.metadata()?.len();
     // A file that is mostly holes already may be far too long to read.
     if allocated(path) < length / 16 {
@@ -347,5 +359,30 @@ mod tests {
         assert!(log.ends_with("line 399999\n"));
         let dropped = fs::read_to_string(dir.path().join(DROPPED)).unwrap();
         assert!(dropped.contains("truncated data/server.log") && dropped.contains("removed data/table"));
+    }
+
+    #[test]
+    fn a_linked_file_keeps_its_content_and_its_space() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        fs::create_dir(path("n1")).unwrap();
+        let contents = [
+            ("log", lines(400_000).into_bytes()),
+            ("journal", vec![0; 4 << 20]),
+        ];
+        for (name, content) in &contents {
+            fs::write(path(name), content).unwrap();
+            fs::hard_link(path(name), path("n1").join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink(path("log"), path("n1/link")).unwrap();
+        assert!(
+            ["n1/log", "n1/link"]
+                .iter()
+                .all(|it| deallocate_middle(&path(it), MIB).is_err())
+        );
+        assert!(limit_data(&path("n1"), MIB).unwrap());
+        for (name, content) in contents {
+            assert!(fs::read(path(name)).unwrap() == content && allocated(&path(name)) > 2 * MIB);
+        }
     }
 }

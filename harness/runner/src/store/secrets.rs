@@ -1,12 +1,13 @@
 //! Erases secrets from the files of the nodes of a run.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use memchr::memmem;
 use splitbrain_drivers::secrets::known;
+use splitbrain_nemesis::data::{is_mount_point, unshare};
 
 use super::{RunDirectory, system_files};
 
@@ -41,24 +42,34 @@ fn overwrite_run(run: &RunDirectory, secrets: &[String]) -> io::Result<()> {
     masked
 }
 
-/// Keeps the length of each file, and follows no link.
+/// Keeps the length of each file. Links and mounts may lead to the files of the user, so nothing is written through them.
 fn overwrite(path: &Path, secrets: &[String]) -> io::Result<()> {
     let metadata = path.symlink_metadata()?;
+    if is_mount_point(path) {
+        return Ok(());
+    }
     if metadata.is_dir() {
         return fs::read_dir(path)?.try_for_each(|entry| overwrite(&entry?.path(), secrets));
     }
     if !metadata.is_file() {
         return Ok(());
     }
-    // The user is root in the sandbox, so this also opens read-only files.
-    let file = OpenOptions::new().read(true).write(true).open(path)?;
+    let (file, mut output) = (File::open(path)?, None);
     let overlap = secrets.iter().map(String::len).max().unwrap_or(0);
     for start in (0..metadata.len()).step_by(CHUNK_BYTES) {
         let mut chunk = vec![0; (CHUNK_BYTES + overlap).min((metadata.len() - start) as usize)];
         file.read_exact_at(&mut chunk, start)?;
         for secret in secrets {
             for at in memmem::find_iter(&chunk, secret) {
-                file.write_all_at(&vec![b'*'; secret.len()], start + at as u64)?;
+                let output = match &mut output {
+                    Some(output) => output,
+                    none => {
+                        unshare(path)?;
+                        // The user is root in the sandbox, so this also opens read-only files.
+                        none.insert(File::options().write(true).open(path)?)
+                    }
+                };
+                output.write_all_at(&vec![b'*'; secret.len()], start + at as u64)?;
             }
         }
     }
@@ -79,8 +90,10 @@ mod tests {
         fs::write(&file, format!("{filler}hunter2 hunter2")).unwrap();
         fs::write(&outside, "hunter2").unwrap();
         std::os::unix::fs::symlink(&outside, dir.path().join("link")).unwrap();
+        fs::hard_link(&outside, dir.path().join("hard")).unwrap();
         overwrite(dir.path(), &["hunter2".to_owned()]).unwrap();
         assert!(fs::read_to_string(file).unwrap() == filler + "******* *******");
         assert_eq!(fs::read_to_string(outside).unwrap(), "hunter2");
+        assert_eq!(fs::read_to_string(dir.path().join("hard")).unwrap(), "*******");
     }
 }

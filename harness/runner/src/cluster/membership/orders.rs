@@ -147,6 +147,10 @@ pub(in crate::cluster) fn follow(state: &Path, wakeup: &Wakeup) -> io::Result<Ex
 
 /// Empties a directory durably, so that a power failure cannot restore the old data.
 pub(in crate::cluster) fn erase(directory: &Path) -> io::Result<()> {
+    // The node may have replaced it with a link to a directory of the user.
+    if directory.is_symlink() {
+        fs::remove_file(directory)?;
+    }
     fs::create_dir_all(directory)?;
     let entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
     for entry in &entries {

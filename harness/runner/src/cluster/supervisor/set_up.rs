@@ -3,7 +3,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::thread;
 use std::time::Instant;
@@ -46,9 +46,11 @@ impl Supervisor<'_> {
         }
         fs::create_dir_all(&plan.data).map_err(failed("create the data directory"))?;
         for (path, content, _) in plan.files.iter().filter(|(_, _, once)| is_first || !once) {
-            if plan.container.is_some() {
-                remove_links(path, &plan.data).map_err(failed(&format!("replace {}", path.display())))?;
-            }
+            let replaced = match plan.container {
+                Some(_) => remove_links(path, &plan.data),
+                None => remove_link(path),
+            };
+            replaced.map_err(failed(&format!("replace {}", path.display())))?;
             write_file(path, content).map_err(failed(&format!("write {}", path.display())))?;
         }
         if plan.container.is_some() {
@@ -109,6 +111,14 @@ fn remove_links(path: &Path, dir: &Path) -> io::Result<()> {
         .rev()
         .filter(|it| it.is_symlink())
         .try_for_each(fs::remove_file)
+}
+
+/// Removes a file that the node has replaced with a link, which may lead to a file of the user.
+fn remove_link(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(about) if about.is_symlink() || about.is_file() && about.nlink() > 1 => fs::remove_file(path),
+        _ => Ok(()),
+    }
 }
 
 fn write_file(path: &Path, content: &str) -> io::Result<()> {
