@@ -24,6 +24,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
 use crate::store::compaction::Keep;
+use crate::store::output_file;
 use crate::terminal;
 use crate::units::Span;
 use crate::utc::Utc;
@@ -98,6 +99,7 @@ fn nightly(args: &NightlyArgs, registry: &Registry) -> Result<Exit> {
     else {
         return file.map(|_| Exit::Pass);
     };
+    dashboard::check_files(&path)?;
     let directory = Nightly::open(&path)?;
     let result =
         file.and_then(|file| execute_nightly(args, &file.with_speed(args.speed), &directory, registry));
@@ -121,8 +123,8 @@ fn mark_unfinished(args: &NightlyArgs, directory: &Nightly, why: &str) {
         .and_then(|()| dashboards.write(&database))
         .is_err()
     {
-        for name in ["campaign.html", "campaign.json"] {
-            let _ = std::fs::remove_file(database.with_file_name(name));
+        for (name, kind) in dashboard::FILES {
+            let _ = output_file::remove(&database.with_file_name(name), kind);
         }
     }
 }
@@ -237,6 +239,7 @@ fn plan(args: &PlanArgs, registry: &Registry) -> Result<Exit> {
         ));
     }
     let plan = Plan::make(&file, &night, first_seed, registry)?.for_shards(args.shards.get())?;
+    dashboard::check_files(&args.output)?;
     let directory = create_night(&args.output, &file, &plan, args.database.as_deref(), registry)?;
     terminal::print(&format!(
         "{}\n{} of {}, nightly run {night}; plan {}\n",
@@ -428,6 +431,7 @@ fn merge(args: &MergeArgs) -> Result<Exit> {
         .filter(|dir| !several || !CampaignDirectory::is_memory(dir));
     let directories = dirs.map(|dir| CampaignDirectory::open(dir));
     let directories = directories.collect::<Result<Vec<CampaignDirectory>>>()?;
+    args.output.parent().map_or(Ok(()), dashboard::check_files)?;
     // If the merge fails, the empty database stays, because another merge may be using it.
     Nights::create(&args.output)?.merge(&directories)?;
     terminal::print(&format!("{}\n", args.output.display()));

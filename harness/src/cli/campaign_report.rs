@@ -12,7 +12,7 @@ use crate::campaign::summary::FailOn;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
-use crate::store::RunDirectory;
+use crate::store::output_file::{self, Kind};
 use crate::terminal;
 
 /// How findings are reported.
@@ -63,15 +63,21 @@ pub(super) struct Outputs {
 }
 
 impl Outputs {
-    /// Removes the files of an earlier command, so that they do not look current if this one fails.
+    /// Checks the paths, and removes the files of an earlier command, so that they do not look current if this one fails.
     pub(super) fn remove(&self) -> Result<()> {
-        let paths = [&self.junit, &self.markdown, &self.prometheus]
+        let replaced = [
+            (&self.junit, Kind::Junit),
+            (&self.markdown, Kind::Markdown),
+            (&self.prometheus, Kind::Metrics),
+        ];
+        let mut all = replaced
+            .iter()
+            .copied()
+            .chain([(&self.step_summary, Kind::StepSummary)]);
+        all.try_for_each(|(path, kind)| path.iter().try_for_each(|path| output_file::check(path, kind)))?;
+        replaced
             .into_iter()
-            .flatten();
-        let mut files = paths.filter(|path| path.symlink_metadata().is_ok_and(|it| it.is_file()));
-        files.try_for_each(|path| {
-            std::fs::remove_file(path).map_err(|error| Failure::not_writable(path, &error))
-        })
+            .try_for_each(|(path, kind)| path.iter().try_for_each(|path| output_file::remove(path, kind)))
     }
 }
 
@@ -98,13 +104,13 @@ impl Reporting {
 
 fn write(report: &Report, outputs: &Outputs) -> Result<()> {
     if let Some(path) = &outputs.junit {
-        RunDirectory::write(path, report.junit()?.as_bytes())?;
+        output_file::write(path, Kind::Junit, report.junit()?.as_bytes())?;
     }
     if let Some(path) = &outputs.markdown {
-        RunDirectory::write(path, report.markdown(usize::MAX).as_bytes())?;
+        output_file::write(path, Kind::Markdown, report.markdown(usize::MAX).as_bytes())?;
     }
     if let Some(path) = &outputs.prometheus {
-        RunDirectory::write(path, report.prometheus().as_bytes())?;
+        output_file::write(path, Kind::Metrics, report.prometheus().as_bytes())?;
     }
     if let Some(path) = &outputs.step_summary {
         // The limit is that of the whole file, to which earlier commands of the step may have written.

@@ -1,8 +1,7 @@
 //! `export`: writes a history in another format.
 
-use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use splitbrain_checker::codec::{Content, ExportError, Format, Imported, Loss};
@@ -12,6 +11,7 @@ use super::{check_modes, export_keys};
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::store::output_file::{self, Kind};
 
 /// The arguments of `export`.
 #[derive(Args, Debug)]
@@ -53,6 +53,8 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
     }
     if args.each_key {
         export_keys::check(args.to, args.output.as_deref())?;
+    } else if let Some(out) = &args.output {
+        output_file::check(out, Kind::Export)?;
     }
     let read = of_mode(history_file::read(&args.file, args.format, None)?, args)?;
     let losses = match &args.output {
@@ -60,7 +62,9 @@ pub(super) fn export(args: &ExportArgs) -> Result<Exit> {
             let written = export_keys::write(&read, args.to, out);
             written.map_err(|error| failure(args, &out.display().to_string(), error))?
         }
-        Some(out) => to_file(&read, args, out)?,
+        Some(out) => output_file::write_with(out, Kind::Export, |file| {
+            written(&read, args, file).map_err(|error| failure(args, &out.display().to_string(), error))
+        })?,
         None => match written(&read, args, io::stdout().lock()) {
             // A broken pipe, as after `head`, is not an error.
             Err(ExportError::Io(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -98,31 +102,6 @@ fn of_mode(mut read: Imported, args: &ExportArgs) -> Result<Imported> {
         _ => {}
     }
     Ok(read)
-}
-
-/// Writes a temporary file next to `out` first, so that a failure leaves no partial history. Anything but a
-/// regular file, such as a pipe, is written directly and never replaced.
-fn to_file(read: &Imported, args: &ExportArgs, out: &Path) -> Result<Vec<Loss>> {
-    let shown = out.display().to_string();
-    if fs::symlink_metadata(out).is_ok_and(|about| !about.is_file()) {
-        let sink = File::options().write(true).truncate(true).open(out);
-        let sink = sink.map_err(|error| cannot_write(&shown, &error))?;
-        return written(read, args, sink).map_err(|error| failure(args, &shown, error));
-    }
-    let mut beside = out.as_os_str().to_owned();
-    beside.push(".part");
-    let beside = PathBuf::from(beside);
-    let file = File::create(&beside).map_err(|error| cannot_write(&shown, &error))?;
-    let write_all = || -> std::result::Result<Vec<Loss>, ExportError> {
-        let losses = written(read, args, file)?;
-        fs::rename(&beside, out)?;
-        Ok(losses)
-    };
-    write_all().map_err(|error| {
-        // The partial file is useless, and the write error is the one to report.
-        let _ = fs::remove_file(&beside);
-        failure(args, &shown, error)
-    })
 }
 
 fn written(

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::BufWriter;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use splitbrain_checker::call::Datum;
 use splitbrain_checker::codec::{self, ExportError, Format, Imported, Loss};
@@ -59,11 +59,10 @@ pub(super) fn write(
     let extension = extension(format).unwrap_or_default();
     // Removes any trailing slash.
     let out = out.components().as_path();
-    let mut beside = out.as_os_str().to_owned();
-    beside.push(".part");
-    let beside = PathBuf::from(beside);
+    let beside = out.with_added_extension(format!("{}.part", std::process::id()));
+    fs::create_dir_all(beside.parent().unwrap_or(&beside))?;
+    fs::create_dir(&beside)?;
     let mut write_all = || -> std::result::Result<(), ExportError> {
-        fs::create_dir_all(&beside)?;
         let mut taken = HashSet::new();
         for (number, part) in parts.iter().enumerate() {
             let name = unused_name(part.key.as_ref(), number, &mut taken);

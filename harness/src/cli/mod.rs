@@ -393,6 +393,18 @@ fn dispatch(command: Command, registry: &Registry) -> Result<ExitCode> {
         }
         Command::Man { folder: None } => manual().map(ExitCode::from),
         Command::Man { folder: Some(folder) } => {
+            let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
+            for path in entries
+                .map(|it| it.path())
+                .filter(|it| it.extension().is_some_and(|it| it == "1"))
+            {
+                if path
+                    .file_name()
+                    .is_some_and(|it| it.as_encoded_bytes().starts_with(b"splitbrain"))
+                {
+                    crate::store::output_file::check(&path, crate::store::output_file::Kind::ManPage)?;
+                }
+            }
             let written = std::fs::create_dir_all(&folder)
                 .and_then(|()| clap_mangen::generate_to(Cli::command(), &folder));
             written

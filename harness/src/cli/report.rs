@@ -26,18 +26,19 @@ pub(super) struct ReportArgs {
     /// Write bug-report.md for the system's maintainers instead, and bug-report.tar.gz, which reproduces the finding
     #[arg(long)]
     bug: bool,
+    /// Add this file of the system, or those in this directory, to the bug report [default: only the system file]
+    #[arg(long, value_name = "FILE", requires = "bug")]
+    include: Vec<PathBuf>,
 }
 
 /// Renders `report.html` and the plots from the run's directory. A run without results is assessed first.
 pub(super) fn report(args: &ReportArgs, registry: &Registry) -> Result<Exit> {
     if args.bug {
         let run = RunDirectory::open(&args.run)?;
-        terminal::print(&format!("{}\n", bug_report::write(&run, registry)?.display()));
+        let report = bug_report::write(&run, &args.include, registry)?;
+        terminal::print(&format!("{}\n", report.path.display()));
         // Scripts read the standard output as one path.
-        output::note(&format!(
-            "note: attach {}",
-            bug_report::archive::write(&run, registry)?.display()
-        ));
+        output::note(&format!("note: attach {}", report.archive(&run)?.display()));
         return Ok(Exit::Pass);
     }
     if let Some(directory) = ComparisonDirectory::open(&args.run) {

@@ -1,6 +1,5 @@
 //! `check --html`: renders a checked history as an HTML page.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use super::history_file::{history_of, is_same_file};
 
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::store::output_file::{self, Kind};
 use crate::workload::Model;
 
 /// The time limit of the search for linearizations. The verdict does not depend on them.
@@ -50,7 +50,7 @@ pub(super) fn admits(args: &CheckArgs) -> Result<()> {
         (Some(_), files) if files > 1 => Err(Failure::Usage(format!(
             "--html requires a single history, but {files} files were given; check them one at a time"
         ))),
-        _ => Ok(()),
+        (page, _) => page.map_or(Ok(()), |page| output_file::check(page, Kind::Page)),
     }
 }
 
@@ -123,10 +123,7 @@ pub(super) fn write(
         orders: &orders,
         orders_note,
     });
-    fs::write(html, page).map_err(|error| Failure::Host {
-        problem: format!("cannot write {}: {error}", html.display()),
-        fix: Some("choose a file in an existing, writable directory".to_owned()),
-    })?;
+    output_file::write(html, Kind::Page, page.as_bytes())?;
     output::note(&format!("page: {}", html.display()));
     Ok(())
 }

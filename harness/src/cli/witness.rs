@@ -28,6 +28,7 @@ use super::witness_levels::LevelWitness;
 use crate::exit::Exit;
 use crate::failure::{Failure, Result};
 use crate::output;
+use crate::store::output_file::{self, Kind};
 use crate::terminal;
 
 /// The options of `check` about witnesses.
@@ -104,8 +105,7 @@ impl WitnessArgs {
             }
             Some(Certified::Isolation(_, Err(why))) => return none(&format!(": {why}")),
         };
-        fs::write(path, text)
-            .map_err(|error| Failure::host(format!("cannot write {}: {error}", path.display())))?;
+        output_file::write(path, Kind::Witness, text.as_bytes())?;
         Ok(Exit::Pass)
     }
 }
@@ -144,6 +144,9 @@ pub(super) fn verify(args: &CheckArgs, files: &[PathBuf], consistency: Consisten
             path.display()
         ));
     }
+    witness
+        .iter()
+        .try_for_each(|path| output_file::check(path, Kind::Witness))?;
     match verify {
         Some(path) => verify_witness(path, file, args).map(Some),
         None => Ok(None),

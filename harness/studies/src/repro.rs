@@ -257,7 +257,8 @@ fn again(mut test: Plan, directory: &RunDirectory, options: &ReproOptions) -> Re
         .store
         .clone()
         .unwrap_or_else(|| directory.path().join("repro"));
-    crate::system_files::keep_system(&mut test, &store)?;
+    let inputs = store.join(crate::store::INPUTS);
+    crate::system_files::keep_system(&mut test, &inputs)?;
     let mut again = if options.same_nodes {
         if !directory.schedule().is_file() {
             return Err(Failure::Input(format!(
@@ -269,10 +270,10 @@ fn again(mut test: Plan, directory: &RunDirectory, options: &ReproOptions) -> Re
     } else if test.options.schedule.is_some() || draws_others(&test) {
         // The file that its faults came from may have changed or gone since; and another version draws others from a seed.
         let (path, text) = (
-            store.join("faults.toml"),
+            inputs.join("faults.toml"),
             schedule_file::to_toml(&test.faults.schedule, &[], test.first_node()),
         );
-        fs::create_dir_all(&store).map_err(|error| Failure::not_writable(&store, &error))?;
+        fs::create_dir_all(&inputs).map_err(|error| Failure::not_writable(&inputs, &error))?;
         RunDirectory::write(&path, text.as_bytes())?;
         test.options_for_schedule(Some(path))
     } else {

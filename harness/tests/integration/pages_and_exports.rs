@@ -271,7 +271,7 @@ fn no_output_takes_the_place_of_the_history_or_of_what_is_no_file() {
         assert_eq!(fs::read_to_string(at("h.edn")).unwrap(), history, "{arguments:?}");
     }
     // Through a link, which stays one.
-    fs::write(at("other.json"), "old").unwrap();
+    fs::write(at("other.json"), "").unwrap();
     std::os::unix::fs::symlink(at("other.json"), at("out.json")).unwrap();
     let output = support::output(&["export", &at("h.edn"), "--to", "elle-json", "-o", &at("out.json")]);
     assert_eq!(output.status.code(), Some(0));

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use splitbrain_systems::SystemSpec;
 
 use super::secrets::is_env_file;
@@ -16,7 +17,7 @@ const TOTAL_MAX: u64 = 256 * 1024;
 const COUNT_MAX: usize = 32;
 
 /// A file that a system uses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredFile {
     /// Its path, relative to the system's directory.
     pub path: PathBuf,
@@ -24,6 +25,12 @@ pub struct StoredFile {
     pub bytes: u64,
     /// Its content, unless it is binary or exceeds a size limit. A stored copy has no secrets.
     pub text: Option<String>,
+    /// The SHA-256 of the original, if it is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+    /// Whether a bug report omits the content, although the run had it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withheld: bool,
 }
 
 /// The files that the commands name relative to the system's directory, and the neighbors that these mention in turn.
@@ -48,7 +55,14 @@ pub(crate) fn collect(own: &SystemSpec, options: &[(String, String)]) -> Vec<Sto
             room -= bytes;
             pending.extend(mentioned(own, &path, text));
         }
-        files.push(StoredFile { path, bytes, text });
+        let sha256 = text.as_ref().map(|text| hex::encode(Sha256::digest(text)));
+        files.push(StoredFile {
+            path,
+            bytes,
+            text,
+            sha256,
+            is_withheld: false,
+        });
     }
     files
 }
@@ -82,7 +96,7 @@ fn package(own: &SystemSpec, path: &Path, name: &str) -> Vec<String> {
     modules
 }
 
-/// The files next to `path` that its text names, or imports as Python modules.
+/// The files next to or below `path` that its text names, or imports as Python modules.
 fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
     let mut names = Vec::new();
     for line in text.lines().map(str::trim_start) {
@@ -99,6 +113,17 @@ fn mentioned(own: &SystemSpec, path: &Path, text: &str) -> Vec<PathBuf> {
                 names.push(word.to_owned());
             }
         }
+    }
+    // A path may begin with a variable, such as the directory of the script.
+    for word in text.split(|c: char| !c.is_alphanumeric() && !"._-/".contains(c)) {
+        let suffixes = word
+            .match_indices('/')
+            .map(|(at, _)| &word[at + 1..])
+            .chain([word]);
+        let is_below = |path: &&str| {
+            path.contains('/') && path.split('/').all(|it| !it.is_empty() && !it.starts_with('.'))
+        };
+        names.extend(suffixes.filter(is_below).map(str::to_owned));
     }
     names.sort_unstable();
     names.dedup();

@@ -11,6 +11,7 @@ use splitbrain_reports::results::{Claim, ClaimVerdict, RunResults, RunVerdict};
 
 use crate::failure::{Failure, Result};
 use crate::output::printable;
+use crate::store::output_file;
 
 /// Where the report goes.
 pub(crate) struct Junit<'a> {
@@ -19,6 +20,11 @@ pub(crate) struct Junit<'a> {
 }
 
 impl<'a> Junit<'a> {
+    /// Checks that the report would replace no other file.
+    pub(crate) fn check(path: &Path) -> Result<()> {
+        output_file::check(path, output_file::Kind::Junit)
+    }
+
     /// Opens the file: before the run, which is in vain without it, and outside of the sandbox, which covers folders of the host.
     ///
     /// # Errors

@@ -107,6 +107,7 @@ impl Format {
 /// # Errors
 /// [`Failure::Host`] if the host does not allow a run.
 pub fn run(plan: &Plan, destination: Destination<'_>) -> Result<ExitCode> {
+    destination.junit.map_or(Ok(()), Junit::check)?;
     preflight(plan)?;
     let plan = &plan.with_program()?;
     let mut paths = used(plan)?;

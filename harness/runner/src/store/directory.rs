@@ -294,7 +294,23 @@ pub fn check_writable(store: &Path) -> Result<()> {
     let absolute = store
         .canonicalize()
         .map_err(|error| store_not_writable(store, &error))?;
+    check_latest(store)?;
     not_covered(&absolute)
+}
+
+/// The link `latest` replaces only another link.
+fn check_latest(store: &Path) -> Result<()> {
+    let latest = store.join("latest");
+    match latest.symlink_metadata().is_ok_and(|it| !it.is_symlink()) {
+        true => Err(Failure::Host {
+            problem: format!(
+                "{} exists, and is not the link to the newest run",
+                latest.display()
+            ),
+            fix: Some("move it, or choose another directory with --store DIR".to_owned()),
+        }),
+        false => Ok(()),
+    }
 }
 
 /// The error for a store that cannot be written. Only commands with a store have the option that it names.
@@ -373,6 +389,7 @@ fn create_unique_directory(family: &Path, name: &str) -> Result<PathBuf> {
 /// # Errors
 /// [`Failure::Host`] if the store cannot be written.
 pub fn point_latest(store: &Path, run: &Path) -> Result<()> {
+    check_latest(store)?;
     let latest = store.join("latest");
     let fail = |error: &io::Error| Failure::not_writable(&latest, error);
     let absolute = store.canonicalize().map_err(|error| fail(&error))?;

@@ -2,27 +2,25 @@
 //! the time that a bug is reported.
 
 use std::fs;
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::{Component, Path, PathBuf};
+use std::io;
+use std::path::{Path, PathBuf};
 
-use sha2::{Digest as _, Sha256};
-use splitbrain_drivers::secrets::{MASK, redact};
+use splitbrain_drivers::secrets::redact;
 use splitbrain_reports::results::EndedNode;
 use splitbrain_systems::SystemSpec;
 
 use super::RunDirectory;
-use super::secrets::UNMASKED;
+pub use super::restored_files::{SUPPLIED, restore};
 use crate::config::plan::Plan;
 use crate::config::referenced_files;
 pub use crate::config::referenced_files::StoredFile;
-use crate::config::secrets::{Secrets, references};
+use crate::config::secrets::Secrets;
 use crate::failure::{Failure, Result};
 
 /// The copy, in the run's directory.
 pub const STORED: &str = "system-files.json";
 /// Marks a directory of restored files. It names the system's original directory, or is empty if that run did not start.
-const ORIGIN: &str = ".restored-from";
+pub(super) const ORIGIN: &str = ".restored-from";
 
 /// Stores the files of the run's system, if a file describes it.
 pub(crate) fn store(plan: &Plan, run: &RunDirectory) -> Result<()> {
@@ -59,6 +57,15 @@ pub fn stored(run: &RunDirectory, secrets: &Secrets) -> Option<Vec<StoredFile>> 
     Some(masked(serde_json::from_str(&json).ok()?, secrets))
 }
 
+/// The SHA-256 of a file of a system. That of a large file is not stored, so it is that of the current one.
+#[must_use]
+pub fn digest(file: &StoredFile, spec: &SystemSpec) -> Option<String> {
+    let path = spec.folder.join(&file.path);
+    let is_unchanged = fs::metadata(&path).is_ok_and(|it| it.is_file() && it.len() == file.bytes);
+    let current = || is_unchanged.then(|| crate::fetch::sha256(&path).ok()).flatten();
+    file.sha256.clone().or_else(current)
+}
+
 /// The files as they are now, without their secrets.
 #[must_use]
 pub fn collect(plan: &Plan) -> Vec<StoredFile> {
@@ -67,7 +74,7 @@ pub fn collect(plan: &Plan) -> Vec<StoredFile> {
     masked(files.unwrap_or_default(), plan.secrets())
 }
 
-fn named(spec: &SystemSpec, plan: &Plan) -> Vec<PathBuf> {
+pub(super) fn named(spec: &SystemSpec, plan: &Plan) -> Vec<PathBuf> {
     referenced_files::named(spec, &Vec::from_iter(plan.settings.clone()))
 }
 
@@ -118,129 +125,6 @@ fn missing(plan: &Plan, output: &[&String]) -> Option<PathBuf> {
         .find(|path| !path.exists() && errors.iter().any(|line| line.contains(&*path.to_string_lossy())))
 }
 
-/// Makes the test of a `run` use its stored files if one that the system file names is gone, or their whole directory. They
-/// are written to a directory in `parent`.
-///
-/// # Errors
-/// [`Failure::Input`] if the content of a file was not stored, or its name leads outside the system's directory.
-/// [`Failure::Usage`] if the value of a secret is missing.
-pub fn restore(plan: &mut Plan, run: &RunDirectory, parent: &Path) -> Result<()> {
-    let (mut spec, Some(files)) = (plan.spec().clone(), stored(run, plan.secrets())) else {
-        return plan.secret_values("").map(drop);
-    };
-    // The other files are only mentioned by these, and may be unnecessary.
-    let mut needed = named(&spec, plan);
-    needed.retain(|path| files.iter().any(|it| it.path == *path));
-    let Some(missing) = needed
-        .iter()
-        .map(|path| spec.folder.join(path))
-        .chain(spec.path().map(|_| spec.folder.clone()))
-        .find(|it| !it.exists())
-    else {
-        return plan.secret_values("").map(drop);
-    };
-    let mut usable = Vec::new();
-    for file in files {
-        let is_inside = file
-            .path
-            .components()
-            .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
-        let problem = match (is_inside, &file.text) {
-            (false, _) => "leads outside the system's directory",
-            (true, None) => "is binary, large or a key, and was not stored",
-            (true, Some(text)) if text.contains(MASK) => "was stored without a secret that it contains",
-            (true, Some(_)) => {
-                usable.push(file);
-                continue;
-            }
-        };
-        if is_inside && !needed.contains(&file.path) {
-            crate::output::note(&format!(
-                "note: omitting {}, which {problem}",
-                file.path.display()
-            ));
-            continue;
-        }
-        return Err(Failure::Input(format!(
-            "{} no longer exists, and {} {problem}\n  to fix it: put the system's files in {} again",
-            missing.display(),
-            file.path.display(),
-            spec.folder.display()
-        )));
-    }
-    insert_secrets(&mut usable, plan)?;
-    let has_started = run.read_results().is_ok_and(|it| it.load_end_ns.is_some());
-    let origin = if has_started {
-        spec.folder.display().to_string()
-    } else {
-        String::new()
-    };
-    usable.push(StoredFile {
-        path: ORIGIN.into(),
-        bytes: origin.len() as u64,
-        text: Some(origin),
-    });
-    let digest = Sha256::digest(serde_json::to_vec(&usable).expect("they were read from JSON"));
-    let name = hex::encode(&digest[..6]);
-    let directory = parent.join(format!("system-files-{name}"));
-    spec.folder =
-        write_all(&usable, &directory).map_err(|error| Failure::not_writable(&directory, &error))?;
-    crate::output::note(&format!(
-        "note: {} no longer exists; using the run's copies of its files, in {}",
-        missing.display(),
-        directory.display()
-    ));
-    for (key, command) in spec.commands().iter().filter(|(_, it)| !it.is_empty()) {
-        crate::output::note(&format!("note: `{key}` executes: {}", command.join(" ")));
-    }
-    if let Some(workload) = spec.workload_file() {
-        crate::output::note(&format!("note: the workload is {}", workload.display()));
-    }
-    *plan = plan.with_spec(spec);
-    Ok(())
-}
-
-/// Replaces the references in the files of a test with their values, and marks the files as secret if there were any.
-fn insert_secrets(files: &mut Vec<StoredFile>, plan: &Plan) -> Result<()> {
-    let texts = String::from_iter(files.iter().filter_map(|file| file.text.as_deref()));
-    let values = plan.secret_values(&texts)?;
-    for text in files.iter_mut().filter_map(|file| file.text.as_mut()) {
-        *text = references::substituted(text, &values);
-    }
-    if !references::names(&texts).is_empty() {
-        files.push(StoredFile {
-            path: UNMASKED.into(),
-            bytes: 0,
-            text: None,
-        });
-    }
-    Ok(())
-}
-
-/// Creates a directory with these files, unless an earlier command has, and returns its absolute path.
-fn write_all(files: &[StoredFile], directory: &Path) -> io::Result<PathBuf> {
-    if directory.is_dir() {
-        return directory.canonicalize();
-    }
-    // Another command may use the directory as soon as it exists.
-    let partial = directory.with_extension(std::process::id().to_string());
-    fs::create_dir_all(directory.parent().unwrap_or(directory))?;
-    fs::DirBuilder::new().mode(0o700).create(&partial)?;
-    for StoredFile { path, text, .. } in files {
-        let (path, text) = (partial.join(path), text.as_deref().unwrap_or_default());
-        fs::create_dir_all(path.parent().unwrap_or(&partial))?;
-        let mode = if text.starts_with("#!") { 0o755 } else { 0o644 };
-        let mut file = fs::File::options()
-            .write(true)
-            .create_new(true)
-            .mode(mode)
-            .open(path)?;
-        file.write_all(text.as_bytes())?;
-    }
-    fs::rename(&partial, directory)?;
-    directory.canonicalize()
-}
-
 /// Writes the system file into `directory` as it was when the test was created. The original may have been
 /// changed or removed since.
 ///
@@ -261,6 +145,7 @@ pub fn keep_system(plan: &mut Plan, folder: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use crate::config::registry::Registry;
+    use splitbrain_drivers::secrets::MASK;
     use splitbrain_drivers::template::Variables;
 
     use super::*;
@@ -366,6 +251,42 @@ mod tests {
         assert!(!server.exists());
         let error = format!("sh: 1: {}: not found", server.display());
         assert_eq!(missing(&restored, &[&error]), Some(server));
+    }
+
+    #[test]
+    fn withheld_files_are_named_until_they_are_supplied() {
+        let dir = tempfile::tempdir().unwrap();
+        let original = dir.path().join("original");
+        fs::create_dir_all(original.join("conf")).unwrap();
+        let system = "name = 'mine'\ncommand = ['./node.sh']\nread-mode = [{ name = 'any' }]";
+        for (name, text) in [
+            ("system.toml", system),
+            ("node.sh", "cat $here/conf/a.conf"),
+            ("conf/a.conf", "a"),
+        ] {
+            fs::write(original.join(name), text).unwrap();
+        }
+        let line = format!("splitbrain run --system {}/system.toml", original.display());
+        let plan = configure(Options::from_command(&line).unwrap(), &Registry::default()).unwrap();
+        let run = RunDirectory::create(&dir.path().join("store"), "mine", "now", 1, &[]).unwrap();
+        let mut files = collect(&plan);
+        (files[1].text, files[1].is_withheld) = (None, true);
+        fs::write(run.path().join(STORED), serde_json::to_vec(&files).unwrap()).unwrap();
+        fs::remove_dir_all(original).unwrap();
+        let mut restored = plan.clone();
+        let error = restore(&mut restored, &run, run.path()).unwrap_err().to_string();
+        assert!(
+            error.contains("conf/a.conf (SHA-256 ca978112") && !error.contains("node.sh ("),
+            "{error}"
+        );
+        fs::create_dir_all(run.path().join(SUPPLIED).join("conf")).unwrap();
+        fs::write(run.path().join(SUPPLIED).join("conf/a.conf"), "a").unwrap();
+        restore(&mut restored, &run, run.path()).unwrap();
+        assert!(
+            ["node.sh", "conf/a.conf"]
+                .iter()
+                .all(|name| restored.spec().folder.join(name).is_file())
+        );
     }
 
     #[test]

@@ -2,7 +2,10 @@
 //!
 //! Everything that comes from a node, a history or a user's file is escaped, so that it renders as text.
 
-pub mod archive;
+mod archive;
+mod omission;
+mod private_files;
+mod public_copy;
 mod reproduction;
 
 use std::collections::VecDeque;
@@ -24,11 +27,11 @@ use crate::config::plan::Plan;
 use crate::failure::{Failure, Result};
 use crate::output::{self, markdown_block, markdown_code, markdown_text};
 use crate::report::cause;
-use crate::report::redraw::redraw;
 use crate::repro::Attempt;
 use crate::store::RunDirectory;
-use crate::system_files::{self, StoredFile};
+use crate::system_files::StoredFile;
 use crate::workload::ops::OWN_RULE;
+use public_copy::PublicCopy;
 use reproduction::{files, portable_upgrade, steps, without_directory};
 
 const NS_PER_S: f64 = 1e9;
@@ -52,62 +55,72 @@ struct Extras {
     are_original: bool,
 }
 
-/// The test of a run without secrets, also if an earlier release has stored them.
-fn masked_test(directory: &RunDirectory, registry: &Registry) -> Result<Plan> {
-    let mut test = splitbrain_runner::read_plan(directory, registry)?;
-    // The values of its references are masked too, if this machine has them.
-    drop(test.clone().unmasked());
-    test.find_secrets();
-    Ok(test.masked())
+/// A report that has been written.
+pub struct BugReport {
+    /// The path of `bug-report.md`.
+    pub path: PathBuf,
+    copy: PublicCopy,
 }
 
-/// Writes the report of a run with a finding into its directory.
+impl BugReport {
+    /// Writes the archive into the directory of the `run`, and returns its path.
+    ///
+    /// # Errors
+    /// If a secret was not masked, or a file cannot be read or written. No archive exists then.
+    pub fn archive(&self, run: &RunDirectory) -> Result<PathBuf> {
+        archive::write(run, &self.copy.run)
+    }
+}
+
+/// Writes the report of a run with a finding into its directory. Of the files of its system, it has only the `included` ones.
 ///
 /// # Errors
-/// If the run has no violation, or its files cannot be read or written.
-pub fn write(directory: &RunDirectory, registry: &Registry) -> Result<PathBuf> {
-    let (test, results) = (
-        masked_test(directory, registry)?,
-        assess::stored::completed(directory, registry)?,
-    );
-    let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
-    let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
-    let claim = violated().find(|claim| Some(&claim.read_mode) == mode);
-    let claim = claim.or_else(|| violated().next());
-    if claim.is_none() && results.assessment.confirmed().next().is_none() {
+/// If the run has no violation or no such file, or its files cannot be read or written.
+pub fn write(directory: &RunDirectory, included: &[PathBuf], registry: &Registry) -> Result<BugReport> {
+    let original = assess::stored::completed(directory, registry)?;
+    if violated_claim(&original).is_none() && original.assessment.confirmed().next().is_none() {
         return Err(Failure::Input(format!(
             "{} has no violation and no crash, so there is nothing to report",
             directory.path().display()
         )));
     }
-    let stored = system_files::stored(directory, test.secrets());
-    // The explanation is derived from the other files.
-    if !directory.cause().exists()
-        && let Err(failure) = redraw(directory, &results, registry)
-    {
-        output::note(&format!("note: the report has no sequence of events: {failure}"));
-    }
-    let cause = cause::stored(directory);
+    let copy = PublicCopy::of(directory, &original, included, registry)?;
+    let (test, results, cause) = (&copy.test, &copy.results, cause::stored(&copy.run));
     let extras = Extras {
-        log: log_before(directory, &results, cause.anomaly_ns),
+        log: log_before(&copy.run, results, cause.anomaly_ns),
         cause,
-        attempts: Attempt::all(directory, &results),
+        attempts: Attempt::all(directory, &original),
         shrinking: fs::read_to_string(directory.path().join("shrunk.json"))
             .ok()
             .and_then(|text| shrinking(&serde_json::from_str(&text).ok()?)),
-        are_original: stored.is_some(),
-        files: stored.unwrap_or_else(|| system_files::collect(&test)),
+        are_original: copy.are_original,
+        files: copy.files.clone(),
     };
-    let path = directory.path().join("bug-report.md");
     let text = test
         .secrets()
-        .masked_text(report(&test, &results, claim, &extras));
+        .masked_text(report(test, results, violated_claim(results), &extras));
+    let [path, archived] = [directory, &copy.run].map(|run| run.path().join("bug-report.md"));
     RunDirectory::write(&path, text.as_bytes())?;
-    output::note(&output::wrap(
-        &format!("note: {}", reproducibility(&extras)),
-        output::width(),
-    ));
-    Ok(path)
+    RunDirectory::write(&archived, text.as_bytes())?;
+    let note = |text: String| output::note(&output::wrap(&format!("note: {text}"), output::width()));
+    note(reproducibility(&extras));
+    let withheld = copy.files.iter().filter(|it| it.is_withheld);
+    let withheld = Vec::from_iter(withheld.map(|it| it.path.display().to_string())).join(", ");
+    if !withheld.is_empty() {
+        note(format!(
+            "a reproduction needs files that the report only lists: {withheld}; review them, and add each with --include FILE"
+        ));
+    }
+    Ok(BugReport { path, copy })
+}
+
+/// The claim of the counterexample, or else the first that was violated.
+fn violated_claim(results: &RunResults) -> Option<&Claim> {
+    let violated = || (results.claims.iter()).filter(|claim| claim.verdict == ClaimVerdict::Invalid);
+    let mode = results.counterexample.as_ref().map(|example| &example.read_mode);
+    violated()
+        .find(|claim| Some(&claim.read_mode) == mode)
+        .or_else(|| violated().next())
 }
 
 fn log_before(directory: &RunDirectory, results: &RunResults, anomaly_ns: Option<u64>) -> Vec<Entry> {
@@ -201,7 +214,11 @@ fn report(test: &Plan, results: &RunResults, claim: Option<&Claim>, extras: &Ext
         ),
         (
             "Unusual log lines",
-            "No such line occurred before the first fault. The most relevant come first.".to_owned(),
+            match results.faults.is_empty() {
+                true => "No such line occurred earlier in the run. The most relevant come first.",
+                false => "No such line occurred before the first fault. The most relevant come first.",
+            }
+            .to_owned(),
             unusual,
         ),
         (

@@ -7,7 +7,7 @@ use super::archive::NAME;
 use crate::config::plan::Plan;
 use crate::config::secrets::references;
 use crate::output::{markdown_block, markdown_code};
-use crate::system_files::StoredFile;
+use crate::system_files::{SUPPLIED, StoredFile};
 use crate::{rerun, schedule_file};
 
 /// The size limit of the system file and of the schedule in a report, in bytes.
@@ -103,6 +103,7 @@ pub(super) fn files(test: &Plan, scripts: &[StoredFile], are_original: bool) -> 
         path: name.into(),
         bytes: text.len() as u64,
         text: Some(text).filter(|text| text.len() <= TOML_MAX),
+        ..StoredFile::default()
     };
     let system = has_own_file(test).then(|| test.spec()).cloned().map(|mut own| {
         (own.folder, own.file, own.secrets_from) = (PathBuf::new(), PathBuf::new(), None);
@@ -118,15 +119,34 @@ pub(super) fn files(test: &Plan, scripts: &[StoredFile], are_original: bool) -> 
     if !are_original && !scripts.is_empty() {
         text += "The scripts were read when this report was written and may have changed since the run.\n\n";
     }
-    for file in system.iter().chain(scripts).chain(&schedule) {
+    let (included, listed): (Vec<_>, Vec<_>) = scripts.iter().partition(|it| it.text.is_some());
+    if !listed.is_empty() {
+        let _ = write!(
+            text,
+            "These files of the system are not included. Ask the reporter for them, and put them next to `{SYSTEM_FILE}`, or for \
+             the archive in `{NAME}/{SUPPLIED}`.\n\n"
+        );
+        for file in listed {
+            let digest = file
+                .sha256
+                .as_deref()
+                .map(|it| format!(", SHA-256 {}", markdown_code(it)));
+            let name = markdown_code(&file.path.to_string_lossy());
+            let _ = writeln!(
+                text,
+                "- {name}: {} bytes{}",
+                file.bytes,
+                digest.unwrap_or_default()
+            );
+        }
+        text.push('\n');
+    }
+    for file in system.iter().chain(included).chain(&schedule) {
         let extension = file.path.extension().and_then(|extension| extension.to_str());
         let language = extension.filter(|extension| extension.chars().all(char::is_alphanumeric));
         let body = match &file.text {
             Some(content) => markdown_block(language.unwrap_or("text"), content),
-            None => format!(
-                "Not included: the file is binary, is too large or is secret ({} bytes).",
-                file.bytes
-            ),
+            None => format!("It is too large to show here ({} bytes).", file.bytes),
         };
         let _ = write!(
             text,

@@ -229,8 +229,9 @@ fn schedule(bug: &KnownBug, options: &[&str]) -> Option<&'static str> {
 
 /// The file of the faults of a bug, beside the runs: who repeats one finds it there.
 fn kept(id: &str, faults: &str, store: &Path) -> Result<PathBuf> {
-    let file = store.join(format!("{id}.toml"));
-    let written = fs::create_dir_all(store).and_then(|()| fs::write(&file, faults));
+    let inputs = store.join(crate::store::INPUTS);
+    let file = inputs.join(format!("{id}.toml"));
+    let written = fs::create_dir_all(inputs).and_then(|()| fs::write(&file, faults));
     written.map_err(|error| Failure::not_writable(&file, &error))?;
     Ok(file)
 }

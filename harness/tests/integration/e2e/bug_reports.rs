@@ -44,7 +44,7 @@ fn an_archive_reproduces_a_known_bug_after_the_original_is_deleted() {
         "{output}"
     );
     assert_contains(
-        &original.expect("report --bug store/latest", 0),
+        &original.expect("report --bug store/latest --include node.sh", 0),
         &["observed once", "bug-report.tar.gz"],
     );
 

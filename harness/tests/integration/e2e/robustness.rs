@@ -101,7 +101,7 @@ fn a_bug_report_is_complete_and_values_stay_text_everywhere() {
     let terminal = said(&workspace.run(&format!("{RUN} --junit junit.xml"), 1));
     workspace.run("repro store/latest --runs 1 --store elsewhere", 1);
     workspace.write("node.py", "fixed since");
-    workspace.run("report --bug store/latest", 0);
+    workspace.run("report --bug store/latest --include node.py", 0);
     let report = workspace.read("store/latest/bug-report.md");
     for part in [
         "# gossip 4.5.6: \"\\<b\\>\\`",

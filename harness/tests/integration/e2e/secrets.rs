@@ -163,7 +163,7 @@ fn undeclared_secrets_are_masked_and_a_reproduction_gets_them_again() {
         &[],
         1,
     );
-    output_of("report store/latest --bug", &[], 0);
+    output_of("report store/latest --bug --include app", &[], 0);
     assert_contains(&log("store"), &["user postgres: postgres://app:****"]);
     let option = [("OPTION_API_TOKEN", "swordfish-3")];
     let error = output_of("repro store/latest", &[], 2);

@@ -20,8 +20,8 @@ use splitbrain_systems::SystemSpec;
 use splitbrain_systems::compose::{env_variables, is_compose_file};
 
 pub use patterns::has_private_key;
-pub(super) use patterns::is_env_file;
-use patterns::{definitions, is_program, secret_of_file};
+use patterns::{definitions, secret_of_file};
+pub use patterns::{is_env_file, is_program};
 use references::{Values, reference, substituted};
 
 use super::plan::Plan;
@@ -220,6 +220,42 @@ impl Plan {
         }
         if plan.options != self.options {
             plan.draft().command = plan.options.command();
+        }
+        plan
+    }
+
+    /// The plan with references for the variables of environment files that a compose file has put into its commands and
+    /// files. [`masked`](Self::masked) replaces only secrets there, which keeps a stored run readable.
+    #[must_use]
+    pub fn without_file_variables(&self) -> Self {
+        fn replace(value: &mut Value, is_free_text: bool, variables: &[&Secret]) {
+            match value {
+                Value::String(text) if is_free_text => {
+                    for variable in variables {
+                        let parts = text.split_inclusive(']').map(|part| {
+                            let (own, name) =
+                                part.split_at(part.find(references::OPEN).unwrap_or(part.len()));
+                            own.replace(&variable.value, &reference(&variable.name)) + name
+                        });
+                        *text = parts.collect();
+                    }
+                }
+                Value::Array(all) => all.iter_mut().for_each(|it| replace(it, is_free_text, variables)),
+                Value::Object(fields) => fields.iter_mut().for_each(|(key, it)| {
+                    let is_free =
+                        ["command", "entrypoint", "env", "template", "undo"].contains(&key.as_str());
+                    replace(it, is_free_text || is_free, variables);
+                }),
+                _ => {}
+            }
+        }
+        let mut variables = Vec::from_iter(self.secrets().0.iter().filter(|it| !it.variables.is_empty()));
+        let mut plan = self.masked();
+        if !variables.is_empty() {
+            variables.sort_by_key(|it| std::cmp::Reverse(it.value.len()));
+            let mut spec = serde_json::to_value(plan.spec()).expect("a system is plain data");
+            replace(&mut spec, false, &variables);
+            plan.draft().spec = SystemSpec::deserialize(&spec).expect("only free text has changed");
         }
         plan
     }

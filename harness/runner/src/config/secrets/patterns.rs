@@ -36,7 +36,8 @@ pub fn has_private_key(text: &str) -> bool {
 }
 
 /// Whether a file has the name of an environment file, such as `.env`, `prod.env` or `.env.local`.
-pub(crate) fn is_env_file(path: &Path) -> bool {
+#[must_use]
+pub fn is_env_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     name.split('.')
         .skip(1)
@@ -44,7 +45,9 @@ pub(crate) fn is_env_file(path: &Path) -> bool {
         && !is_program(path)
 }
 
-pub(super) fn is_program(path: &Path) -> bool {
+/// Whether a file has the name of source code.
+#[must_use]
+pub fn is_program(path: &Path) -> bool {
     PROGRAMS
         .split(' ')
         .any(|it| path.extension().is_some_and(|extension| extension == it))

@@ -51,7 +51,11 @@ impl Nightly {
         let started = Utc::now();
         let fail = |error: io::Error| Failure::not_writable(path, &error);
         fs::create_dir_all(path).map_err(fail)?;
-        let lock = File::create(path.join("nightly.lock")).map_err(fail)?;
+        let lock = File::options()
+            .create(true)
+            .append(true)
+            .open(path.join("nightly.lock"))
+            .map_err(fail)?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {

@@ -24,7 +24,21 @@ use crate::campaign::tracking::signature_history::{SeenShape, Sighting, State, s
 use crate::config;
 use crate::failure::{Failure, Result};
 use crate::rerun::quoted;
+use crate::store::output_file::{self, Kind};
 use units::Places;
+
+/// The files of the dashboard of one campaign.
+pub const FILES: [(&str, Kind); 2] = [("campaign.html", Kind::Page), ("campaign.json", Kind::Dashboard)];
+
+/// Checks that a dashboard in this directory would replace no other file.
+///
+/// # Errors
+/// [`Failure::Usage`] if it would.
+pub fn check_files(directory: &Path) -> Result<()> {
+    FILES
+        .into_iter()
+        .try_for_each(|(name, kind)| output_file::check(&directory.join(name), kind))
+}
 
 const LIMITS_LISTED: usize = 3;
 
@@ -228,11 +242,9 @@ impl Dashboards {
 
 /// Removes the outdated page of a database that had only one campaign. A page without a summary may be another's.
 fn remove_stale(directory: &Path) -> Result<()> {
-    let (page, summary) = (directory.join("campaign.html"), directory.join("campaign.json"));
-    let is_known = Summary::read(&summary).is_some();
-    for file in [&page, &summary] {
-        if is_known && file.is_file() {
-            fs::remove_file(file).map_err(|error| Failure::not_writable(file, &error))?;
+    if Summary::read(&directory.join("campaign.json")).is_some() {
+        for (name, kind) in FILES {
+            output_file::remove(&directory.join(name), kind)?;
         }
     }
     Ok(())
@@ -274,6 +286,8 @@ impl Contents<'_> {
     fn write(&self, directory: &Path, stem: &str) -> Result<PathBuf> {
         let dashboard = self.dashboard(directory);
         let page = directory.join(format!("{stem}.html"));
+        output_file::check(&page, Kind::Page)?;
+        output_file::check(&directory.join(format!("{stem}.json")), Kind::Dashboard)?;
         write_durably(&page, dashboard.page().as_bytes())?;
         let summary = self.summary(&dashboard.campaign, directory, format!("{stem}.html"));
         let text = serde_json::to_string_pretty(&summary).expect("a summary is plain data") + "\n";
