@@ -17,6 +17,7 @@ mod evidence;
 mod existing_clusters;
 mod fault_effects;
 mod findings;
+mod forbidden_logs;
 mod groups;
 mod hunt;
 mod long_runs;
@@ -41,7 +42,9 @@ mod system_files;
 mod tls;
 mod triggers;
 mod tutorial;
+mod user_files;
 mod workload_runs;
+mod wrappers;
 
 /// The longest test. It is declared here so that it starts first, since tests start in the order of their names.
 #[test]
