@@ -1,4 +1,4 @@
-//! The tags that tell which declared process a process descends from.
+//! The tags that identify the descendants of a declared process.
 //!
 //! A daemon loses its parent, its process group and often its environment, and cgroups need root. A supervisor therefore
 //! tags each declared process with a value of `RLIMIT_LOCKS`, which descendants inherit, and which Linux does not enforce.

@@ -24,7 +24,7 @@ const RELAY: Duration = Duration::from_millis(20);
 pub(super) struct Failure {
     exit: UnexpectedExit,
     explanation: Explanation,
-    /// The declared process that must outlive it, unless it is a program error.
+    /// The declared process that must outlive it, unless it is an unexpected program error.
     wrapper: Option<u32>,
     seen: Instant,
 }
@@ -53,10 +53,11 @@ impl NodeProcess {
             // The message is read now, because the wrapper may have restarted the server already.
             let last_lines = self.output.last_lines_of_descendant(&self.logs);
             let exit = self.unexpected_exit(exited.pid, Some(exited.name), status, last_lines);
+            let explanation = self.explain(&exit);
             let failure = Failure {
-                explanation: self.explain(&exit),
+                explanation,
                 exit,
-                wrapper: wrapper.filter(|_| !is_error),
+                wrapper: wrapper.filter(|_| !is_error || explanation.class().is_some()),
                 seen: Instant::now(),
             };
             self.failures.push(failure);
@@ -81,9 +82,7 @@ impl NodeProcess {
                 return Ok(true);
             };
             self.exits.record(&failure.exit, class);
-            if failure.wrapper.is_some() {
-                self.forget_logged_lines();
-            }
+            self.forget_logged_lines();
         }
         Ok(false)
     }

@@ -1,6 +1,6 @@
 //! Omits from a text what repeats a private file: its lines, their values, and the words of those.
 //!
-//! No list of patterns finds every password, so this does not try to tell which values are secret.
+//! No list of patterns finds every password, so this does not try to decide which values are secret.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -21,7 +21,7 @@ use crate::store::RunDirectory;
 use crate::store::compaction::compressed;
 use crate::system_files::{self, STORED, StoredFile};
 
-/// The files that Splitbrain writes into the directory of a run, except for those that are made anew. Test commands and users
+/// The files that Splitbrain writes into the directory of a run, except for those that are derived again. Test commands and users
 /// put others there.
 const OWN_FILES: &str = "actions.log after-start.log clients.log commands.log coverage.json faults.log faults.toml \
     messages.json nemesis.jsonl record.jsonl repro.jsonl schedule.toml shrunk.json sights.json speed.json splitbrain.log \
