@@ -166,7 +166,7 @@ impl<'a> List<'_, 'a> {
                     (Outcome::Fail, _) => failed = failed.or(Some((write, place))),
                     (outcome, before) => {
                         if let (Some((before, _)), Outcome::Ok) = (before, outcome) {
-                            self.updated_dirty(before, write);
+                            self.updated_dirty(read.txn, before, write);
                         }
                         self.observed.is_shown[by as usize] = true;
                         self.observed.order.push(write);
@@ -212,19 +212,19 @@ impl<'a> List<'_, 'a> {
             });
     }
 
-    fn updated_dirty(&mut self, failed: u32, write: u32) {
+    fn updated_dirty(&mut self, reader: u32, failed: u32, write: u32) {
         let (failed, write) = (
             &self.txns.writes[failed as usize],
             &self.txns.writes[write as usize],
         );
         let key = self.txns.keys[write.key as usize];
-        self.observed
-            .note(AnomalyKind::DirtyUpdate, &[failed.txn, write.txn], || {
-                let (failed, element) = (shown(failed.value), shown(write.value));
-                format!(
-                    "T1 appended {failed} to {key} and failed, and yet T2's {element} was appended after it"
-                )
-            });
+        // Only the read shows the order of the two.
+        let mut txns = vec![failed.txn, write.txn, reader];
+        txns.dedup();
+        self.observed.note(AnomalyKind::DirtyUpdate, &txns, || {
+            let (failed, element) = (shown(failed.value), shown(write.value));
+            format!("T1 appended {failed} to {key} and failed, and yet T2's {element} was appended after it")
+        });
     }
 
     /// Resolves each read, given that the first `shared` elements are ordered.

@@ -39,6 +39,19 @@ fn compare(seed: u64, objects: Objects, txns: &[Txn]) {
     for anomaly in &report.anomalies {
         let wrong = held.iter().find(|level| anomaly.breaks(**level));
         assert_eq!(wrong, None, "{anomaly:?} of {objects:?} {seed}\n{shown}");
+        let mut part = calls.clone();
+        part.calls = (0..)
+            .zip(part.calls)
+            .filter(|(at, _)| anomaly.calls.contains(at))
+            .map(|(_, call)| call)
+            .collect();
+        let alone = check_levels(&part, &Options::default()).expect("they are transactions");
+        let wrong = (all.iter())
+            .find(|level| anomaly.breaks(**level) && alone.verdict(**level) != Some(ClaimVerdict::Invalid));
+        assert_eq!(
+            wrong, None,
+            "{anomaly:?} does not stand alone in {objects:?} {seed}\n{shown}"
+        );
     }
     for level in report.weakest_violated() {
         let is_reported = report.anomalies.iter().any(|anomaly| anomaly.breaks(level));

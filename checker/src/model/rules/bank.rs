@@ -93,8 +93,7 @@ fn check_banks(input: &RuleInput<'_, impl Source>, may_overdraw: bool) -> Result
         if certain.is_none() && bank.reads == 1 {
             findings.warn(ONE_READ);
         }
-        // A history without any read already has a warning.
-        if (bank.reads > 0 || banks.list.len() > 1) && !bank.has_accounts {
+        if !bank.has_accounts {
             findings.inconclusive(|| {
                 "no read of some bank returned an account, so its total was not checked".to_owned()
             });

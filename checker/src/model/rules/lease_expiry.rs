@@ -129,6 +129,8 @@ struct Lease {
     indeterminate_ns: Vec<u64>,
     /// The latest start of a call that found it absent.
     last_absent_ns: Option<u64>,
+    /// The calls that found it absent before its grant took effect, and so delayed the start of its TTL.
+    preceding: Vec<u32>,
     is_expired: bool,
 }
 
@@ -288,8 +290,9 @@ impl Leases {
         });
         if call.invoked_ns <= first_held.0 {
             // If it cannot have followed the expiry, it preceded the grant.
-            if end_ns < due_ns.max(last_held.0) {
-                lease.started = lease.started.max(Some((call.invoked_ns, at)));
+            if end_ns < due_ns.max(last_held.0) && lease.started < Some((call.invoked_ns, at)) {
+                lease.started = Some((call.invoked_ns, at));
+                lease.preceding.push(at);
             }
             return false;
         }
@@ -308,7 +311,9 @@ impl Leases {
                     calls.call(started).f,
                     calls.who(started),
                 );
-                Example::new([grant.start.1, first_held.1, started, at], reason).on(call.key.as_ref())
+                let held = lease.preceding.first().map(|_| last_held.1);
+                let earlier = lease.preceding.iter().copied().chain(held);
+                Example::new(Vec::from_iter(earlier.chain([grant.start.1, first_held.1, started, at])), reason).on(call.key.as_ref())
             });
         } else if end_ns < last_held.0 {
             findings.found("revived-lease", || {

@@ -118,6 +118,17 @@ fn run_rule(calls: &Calls, model: BuiltIn) -> RuleReport {
             .unwrap_or_else(|bad| panic!("{model}: {bad}: {calls:#?}"))
     };
     let report = run_rule(calls);
+    if let Some(found) = violation(&report) {
+        let shown = found.counterexample.calls.iter();
+        let part = Calls {
+            calls: shown.map(|at| calls.calls[*at as usize].clone()).collect(),
+            ..calls.clone()
+        };
+        assert!(
+            violation(&run_rule(&part)).is_some(),
+            "{model}: {found:#?} does not stand alone in {calls:#?}"
+        );
+    }
     // Runs of these models are checked while they are in progress.
     let is_checked_early = matches!(
         model,
@@ -239,14 +250,16 @@ fn a_bank_tolerates_client_failures_but_not_a_wrong_total() {
     for seed in 0..cases(2_000) {
         let mut choices = Choices::new(seed + (2 << 52));
         let calls = bank(&mut choices, false);
-        assert_eq!(
-            run_rule(&calls, BuiltIn::Bank).verdict,
-            Verdict::Valid,
-            "seed {seed}: {calls:#?}"
-        );
+        let assert_holds = |calls: &Calls, model| {
+            let verdict = run_rule(calls, model).verdict;
+            match results(calls, "read").is_empty() {
+                true => assert!(matches!(verdict, Verdict::Unknown(_)), "seed {seed}: {calls:#?}"),
+                false => assert_eq!(verdict, Verdict::Valid, "seed {seed}: {calls:#?}"),
+            }
+        };
+        assert_holds(&calls, BuiltIn::Bank);
         let calls = bank(&mut choices, true);
-        let with_overdrafts = run_rule(&calls, BuiltIn::OverdraftBank);
-        assert_eq!(with_overdrafts.verdict, Verdict::Valid, "seed {seed}: {calls:#?}");
+        assert_holds(&calls, BuiltIn::OverdraftBank);
         let below_zero = |(_, held): &(u32, &Datum)| format!("{held}").contains('-');
         let report = run_rule(&calls, BuiltIn::Bank);
         let found = violation(&report);

@@ -128,7 +128,7 @@ impl Timeline {
                     (self.entries).partition_point(|entry| entry.id() < (change.revision, change.key));
                 let entry = &mut self.entries[position];
                 if let Some(other) = entry.update.replace(at) {
-                    report_shared(calls, [other, at], findings);
+                    report_shared(calls, [other, at], &[], findings);
                 }
                 (entry.is_acknowledged, entry.start_ns, entry.end) =
                     (true, call.invoked_ns, entry.end.min(end));
@@ -212,7 +212,11 @@ impl Timeline {
             if let (Some(one), Some(other)) = (a.update, b.update)
                 && a.change.revision == b.change.revision
             {
-                report_shared(calls, [one, other], findings);
+                let reporters = [a, b]
+                    .into_iter()
+                    .filter(|it| !it.is_acknowledged)
+                    .map(|it| it.reporter);
+                report_shared(calls, [one, other], &Vec::from_iter(reporters), findings);
             }
         }
         let mut end = (u64::MAX, 0);
@@ -323,10 +327,12 @@ impl Timeline {
     ) -> usize {
         self.misses.sort_unstable();
         let mut explained = 0;
-        // The changes that earlier misses need, each with the end of that miss. Both ascend.
-        let mut needed: Vec<(u64, usize)> = Vec::new();
+        // The changes that earlier misses need, each with the end of that miss. Both ascend. The calls show that need.
+        let mut needed: Vec<(u64, usize, [u32; 4])> = Vec::new();
         for &((end_ns, at), start_ns, key) in &self.misses {
-            let earlier = needed[..needed.partition_point(|need| need.0 < start_ns)].last();
+            let earlier = needed[..needed.partition_point(|need| need.0 < start_ns)]
+                .last()
+                .copied();
             let last = self.last_before(start_ns).max(earlier.map(|need| need.1));
             let (position, updates) = (last.map_or(0, |last| last + 1), by_key.entry(key).or_default());
             let (deleted, next_delete) = around(&updates.deletes, position);
@@ -360,9 +366,16 @@ impl Timeline {
             if hidden.is_some_and(|revision| self.position(revision) < self.entries.len()) {
                 explained += 1 + usize::from(is_deleted_next && !updates.hidden_puts.is_empty());
             }
+            // The calls that show that the put preceded this one.
+            let by_time = self.last_before(start_ns).filter(|last| *last >= put);
+            let before = by_time.map_or(self.entries[put].reporter, |_| self.entries[put].end.1);
             match (next_delete, hidden) {
                 (Some(_), Some(_)) => {}
-                (Some(delete), None) => needed.push((end_ns, needed.last().map_or(delete, |it| it.1.max(delete)))),
+                (Some(delete), None) => {
+                    let own = (delete, [self.entries[put].reporter, before, self.entries[delete].reporter, at]);
+                    let (delete, shown) = needed.last().map_or(own, |it| own.max((it.1, it.2)));
+                    needed.push((end_ns, delete, shown));
+                }
                 (None, Some(revision)) => {
                     updates.hidden_deletes += 1;
                     updates.absent_until = around(&updates.puts, self.position(revision)).1.or(Some(usize::MAX));
@@ -375,7 +388,8 @@ impl Timeline {
                         calls.who(at),
                         put.change.revision
                     );
-                    Example::new([put.reporter, at], reason)
+                    let needs = earlier.filter(|_| by_time.is_none()).into_iter().flat_map(|need| need.2);
+                    Example::new(Vec::from_iter(needs.chain([put.reporter, before, at])), reason)
                 }),
             }
         }
@@ -383,9 +397,13 @@ impl Timeline {
     }
 }
 
-fn report_shared(calls: &impl Source, both: [u32; 2], findings: &mut Findings) {
+/// The revision of an indeterminate update is known only from its `reporters`.
+fn report_shared(calls: &impl Source, both: [u32; 2], reporters: &[u32], findings: &mut Findings) {
     findings.found("shared-revision", || {
         let [one, other] = both.map(|at| calls.call(at));
-        Example::new(both, format!("`{one}` and `{other}` got the same revision"))
+        Example::new(
+            [reporters, &both].concat(),
+            format!("`{one}` and `{other}` got the same revision"),
+        )
     });
 }
