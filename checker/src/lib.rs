@@ -68,5 +68,6 @@ mod write_index;
 mod zones;
 
 use splitbrain_search::budget;
-pub use splitbrain_search::sort;
+pub use splitbrain_search::text::around_difference;
+pub use splitbrain_search::{evidence, sort};
 pub use verdict::{ClaimVerdict, Verdict};

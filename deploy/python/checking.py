@@ -109,11 +109,17 @@ def _serve(relays: socket.socket, model: object) -> bool:
                     key.data.close()
 
 
+class _RecordedModel(_host.Model):
+    def describe(self) -> _host.Message:
+        # A recorder stores what each operation returned, even if that is its argument.
+        return {**super().describe(), "exact_results": True}
+
+
 class _Connection:
     def __init__(self, descriptor: int, model: object) -> None:
         self.socket = socket.socket(fileno=descriptor)
         self.requests = self.socket.makefile("rb")
-        self.model = _host.Model(model)
+        self.model = _RecordedModel(model)
 
     def respond(self) -> bytes:
         """Responds to one request, and returns the response, which is empty at the end."""

@@ -85,7 +85,7 @@ class Recorder:
         with self._lock:
             events = "".join(self._events)
         report = check_events(events, model, options)
-        if report.verdict == "valid" and self._gap is not None:
+        if report.verdict != "invalid" and self._gap is not None:
             return Report("unknown", f"unknown: {self._gap}")
         return report
 

@@ -16,7 +16,7 @@ use crate::explanation::Explanation;
 use crate::registers::{check_file, check_named};
 use crate::{
     Certified, CheckOptions, Claim, Error, Left, Model, Outcome, Registers, Result, as_registers, flat,
-    ignored, isolation, observations, plural, rules, weak_models,
+    ignored, isolation, plural, rules, weak_models,
 };
 
 /// Checks calls against the model of the claim, or the one that they suggest.
@@ -54,7 +54,6 @@ pub(crate) fn check(
         Model::BuiltIn(model) => by_built_in(read, calls, file, model, claim, options)?,
         Model::Custom(checker) => rules::by_custom(read, calls, file, checker, claim, options)?,
     };
-    outcome.weaken(observations::of_calls(calls, model));
     outcome.model = Some(model);
     Ok(outcome)
 }
@@ -212,6 +211,16 @@ fn by_built_in(
             if by_versions.verdict != ClaimVerdict::Valid {
                 return Ok(by_versions);
             }
+        } else if let Some(found) = ignored::violation(calls, model, &options.limits()) {
+            outcome = of_calls(calls, &Verdict::Invalid(Box::new(found)), report.objects);
+            // A later result may be what shows that results count.
+            let shown = outcome.counterexample.iter_mut().flat_map(|found| &mut found.ops);
+            shown.for_each(|op| op.counts_as = None);
+            outcome
+                .explanation
+                .iter_mut()
+                .for_each(Explanation::forget_minimality);
+            return Ok(outcome);
         } else if let Some(why) = ignored::contradiction(calls, model, &options.limits()) {
             return Ok(Outcome::unknown(outcome.ops, &why));
         }

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::time::Instant;
 
 use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::evidence::{Missing, has_dependent_result};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{self, BadCall, ModelVerdict, TimedOp, check_model};
@@ -30,12 +31,18 @@ pub trait Checker: Sync {
     /// If a call does not belong to the workload.
     fn check(&self, calls: &[Call], limits: &Options) -> Result<Verdict, BadCall>;
 
-    /// Like [`check`](Self::check), with each violated rule of a checker that has several. The verdict has the first.
+    /// Like [`check`](Self::check), with the details of a violation.
     ///
     /// # Errors
     /// As [`check`](Self::check).
-    fn check_rules(&self, calls: &[Call], limits: &Options) -> Result<(Verdict, Vec<ViolatedRule>), BadCall> {
-        Ok((self.check(calls, limits)?, Vec::new()))
+    fn check_in_detail(&self, calls: &[Call], limits: &Options) -> Result<(Verdict, Details), BadCall> {
+        Ok((self.check(calls, limits)?, Details::default()))
+    }
+
+    /// Whether a result of the calls, which are valid, depends on an update. Otherwise they do not pass. A checker without states
+    /// should instead return [`Verdict::Unknown`] if it finds nothing to check.
+    fn has_dependent_result(&self, _calls: &[Call], _limits: &Options) -> bool {
+        true
     }
 
     /// Whether a violation in a prefix of a history is one of the whole history, so that `--stop-on-violation` may end the run.
@@ -65,6 +72,15 @@ pub enum Verdict {
     Unknown(String),
 }
 
+/// What else a [`Checker`] knows about a violation.
+#[derive(Clone, Debug, Default)]
+pub struct Details {
+    /// Each violated rule of a checker that has several. The verdict has the first.
+    pub rules: Vec<ViolatedRule>,
+    /// The results that the culprit could have had, as text. A long result is shortened around its difference from these.
+    pub expected: Vec<String>,
+}
+
 /// A counterexample. Calls are given by their indices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
@@ -81,16 +97,16 @@ pub struct Violation {
 /// A call of a custom workload in words, with its key, argument and result.
 #[must_use]
 pub fn describe(call: &Call) -> String {
-    describe_with(call, Datum::to_string)
+    describe_with(call, &Datum::to_string)
 }
 
-/// The same with long values abbreviated.
+/// The same with long values shortened around their difference from the `others`.
 #[must_use]
-pub fn describe_briefly(call: &Call) -> String {
-    describe_with(call, abbreviate::value)
+pub fn describe_briefly(call: &Call, others: &[String]) -> String {
+    describe_with(call, &|value| abbreviate::value(value, others))
 }
 
-fn describe_with(call: &Call, text: fn(&Datum) -> String) -> String {
+fn describe_with(call: &Call, text: &dyn Fn(&Datum) -> String) -> String {
     let argument = (call.argument != Datum::Nil).then(|| format!(" {}", text(&call.argument)));
     let key = call.key.as_ref().map(|key| format!(" on key {}", text(key)));
     let result = match call.outcome {
@@ -173,6 +189,16 @@ pub fn linearizable<M: model::Model<State: Debug>>(
                 );
             }
         }
+    }
+    let has_failures = calls.iter().any(|call| call.outcome == Outcome::Fail);
+    let (indices, ops): (Vec<_>, Vec<_>) = by_key.into_values().unzip();
+    let (indices, ops) = (indices.concat(), ops.concat());
+    let request = |at: usize| {
+        let call = &calls[indices[at] as usize];
+        (&call.f, &call.key, &call.argument)
+    };
+    if verdict == Verdict::Valid && !has_dependent_result(model, &ops, request, has_failures) {
+        verdict = Verdict::Unknown(Missing::DependentResult.to_string());
     }
     Ok(verdict)
 }

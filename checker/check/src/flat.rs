@@ -13,7 +13,7 @@ use splitbrain_isolation::{Anomaly, Level, Report, check_transactions};
 use crate::isolation::{limits, outcome_of, shown};
 
 use crate::registers::{Registers, check_file};
-use crate::{CheckOptions, Claim, Counterexample, Model, Outcome, isolation, observations};
+use crate::{CheckOptions, Claim, Counterexample, Model, Outcome, evidence, isolation};
 
 /// Checks that registers are linearizable. `None` for any other claim, or the result needs the calls.
 pub(crate) fn check_registers(
@@ -45,6 +45,7 @@ pub(crate) fn check_registers(
         found.untimed = history.is_untimed;
         found.key_name = (!has_keys).then(String::new);
     }
+    outcome.require(|| evidence::of_registers(history, options));
     outcome.model = Some(model.into());
     Some(outcome)
 }
@@ -104,25 +105,15 @@ pub(crate) fn check_txns(
         }),
         None => return None,
     };
-    outcome.weaken(observations::unless(has_reads(txns)));
-    outcome.model = Some(model(txns).into());
+    let model = model(txns);
+    outcome.require(|| evidence::of_transactions(txns, model, options));
+    outcome.model = Some(model.into());
     Some(outcome)
 }
 
 fn held(txns: &Transactions, report: &Report) -> Option<Outcome> {
     let is_held = report.verdict(Level::STRICT) == Some(ClaimVerdict::Valid);
     is_held.then(|| isolation::held(txns.len(), report.groups, None))
-}
-
-fn has_reads(txns: &Transactions) -> bool {
-    let reads = |at: u32| {
-        let mut ops = txns.micro_ops(at).iter();
-        ops.any(|op| !matches!(op.kind, MicroOpKind::Write | MicroOpKind::Append))
-    };
-    let mut returned = (0..)
-        .zip(txns.intervals())
-        .filter(|(_, txn)| txn.outcome == OpOutcome::Ok);
-    returned.any(|(at, _)| reads(at))
 }
 
 /// What [`BuiltIn::suggested`] says of the same calls.

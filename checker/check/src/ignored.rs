@@ -1,5 +1,6 @@
 //! Evidence that a model ignores, because its meaning differs between systems: the results of updates, and the process that
-//! releases a lock. If it contradicts the usual meaning, a pass becomes `unknown`.
+//! releases a lock. If it contradicts the usual meaning, a pass becomes `unknown`. It becomes a violation if the
+//! history itself shows that meaning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 use splitbrain_checker::call::{Call, Calls, Datum};
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
-use splitbrain_checker::model::{BuiltIn, Model, TimedOp, check_model};
+use splitbrain_checker::model::{BuiltIn, CallsCounterexample, Model, ModelVerdict, TimedOp, check_model};
 
 /// Why `calls`, which are linearizable under `model`, do not pass.
 pub(crate) fn contradiction(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<String> {
@@ -16,7 +17,7 @@ pub(crate) fn contradiction(calls: &Calls, model: BuiltIn, limits: &Options) -> 
         BuiltIn::Counter if !counts_are_possible(calls, limits) => Some(format!(
             "the reads are valid, but no order was found in which each update returns the count before or after it; {FIX}"
         )),
-        BuiltIn::Set if !changes_are_possible(calls, limits) => Some(format!(
+        BuiltIn::Set if has_flags(calls) && linearize(calls, set_access, limits).is_err() => Some(format!(
             "the reads are valid, but no order was found in which each update returns whether it changed the set; {FIX}"
         )),
         BuiltIn::Lock | BuiltIn::FencedLock => foreign_release(calls, model).map(|call| {
@@ -28,6 +29,50 @@ pub(crate) fn contradiction(calls: &Calls, model: BuiltIn, limits: &Options) -> 
         }),
         _ => None,
     }
+}
+
+/// A violation by the results of the updates of a set. A result of false shows that they are not acknowledgements, so they
+/// say whether the set changed, or else whether the element was in it.
+pub(crate) fn violation(calls: &Calls, model: BuiltIn, limits: &Options) -> Option<CallsCounterexample> {
+    let is_refusal = |call: &&Call| is_update(call) && flag(call) == Some(false);
+    let refusal = (0..)
+        .zip(&calls.calls)
+        .find(|(_, call)| model == BuiltIn::Set && is_refusal(call))?
+        .0;
+    let (culprit, mut shown) = linearize(calls, set_access, limits).err()??;
+    let by_presence = |call| {
+        let (element, mut access) = set_access(call)?;
+        access.finds = flag(call).map(i64::from);
+        Some((element, access))
+    };
+    let (_, other) = linearize(calls, by_presence, limits).err()??;
+    // Each meaning needs its counterexample, and the result of false the updates that explain it.
+    let call = |at: u32| &calls.calls[at as usize];
+    shown.extend(other);
+    if !shown.iter().any(|at| is_refusal(&call(*at))) {
+        let (cell, end_ns) = (
+            (&call(refusal).key, &call(refusal).argument),
+            call(refusal).end_ns(),
+        );
+        let is_related =
+            |it: &Call| is_update(it) && (&it.key, &it.argument) == cell && Some(it.invoked_ns) <= end_ns;
+        shown.extend((0..calls.calls.len() as u32).filter(|at| is_related(call(*at))));
+    }
+    shown.sort_unstable();
+    shown.dedup();
+    Some(CallsCounterexample {
+        object: None,
+        culprit,
+        reason: format!(
+            "no order explains process {}'s {}; some updates return false, so each must return whether it changed the set",
+            call(culprit).process,
+            call(culprit)
+        ),
+        calls: shown,
+        minimal: true,
+        verified: false,
+        dead: Vec::new(),
+    })
 }
 
 /// An integer with an initial value: a count, or 1 for an element that is in its set.
@@ -63,35 +108,43 @@ fn result(call: &Call) -> Option<&Datum> {
     call.answer.as_ref().filter(|_| call.outcome == Outcome::Ok)
 }
 
-/// Whether each cell has a linearization. `access` returns the cell of a call within its key, and its effect.
-fn is_linearizable<'a>(
+/// Linearizes each cell. `access` returns the cell of a call within its key, and its effect. The error has the culprit and the
+/// other calls of a counterexample, unless a limit was reached.
+fn linearize<'a>(
     calls: &'a Calls,
     access: impl Fn(&'a Call) -> Option<(&'a Datum, Access)>,
     limits: &Options,
-) -> bool {
-    let mut cells = BTreeMap::<_, Vec<_>>::new();
-    for call in calls.calls.iter().filter(|call| call.outcome != Outcome::Fail) {
+) -> Result<(), Option<(u32, Vec<u32>)>> {
+    let mut cells = BTreeMap::<_, (Vec<u32>, Vec<_>)>::new();
+    for (at, call) in (0..)
+        .zip(&calls.calls)
+        .filter(|(_, call)| call.outcome != Outcome::Fail)
+    {
         if let Some((cell, op)) = access(call) {
             let (start_ns, end_ns) = (call.invoked_ns, call.end_ns());
-            cells
-                .entry((&call.key, cell))
-                .or_default()
-                .push(TimedOp { op, start_ns, end_ns });
+            let (positions, ops) = cells.entry((&call.key, cell)).or_default();
+            positions.push(at);
+            ops.push(TimedOp { op, start_ns, end_ns });
         }
     }
     let (cell, started) = (
         Cell(calls.initial.as_ref().and_then(Datum::as_int).unwrap_or(0)),
         Instant::now(),
     );
-    cells.values().all(|ops| {
+    cells.values().try_for_each(|(positions, ops)| {
         let limits = Options {
             time_limit: limits
                 .time_limit
                 .map(|limit| limit.saturating_sub(started.elapsed())),
-            shrink_time_limit: Duration::ZERO,
             ..limits.clone()
         };
-        check_model(&cell, ops, &limits).is_linearizable()
+        let call = |op: &u32| positions[*op as usize];
+        match check_model(&cell, ops, &limits) {
+            ModelVerdict::Linearizable(_) => Ok(()),
+            other => Err(other
+                .stuck()
+                .map(|it| (call(&it.culprit), it.ops.iter().map(call).collect()))),
+        }
     })
 }
 
@@ -117,35 +170,50 @@ fn counts_are_possible(calls: &Calls, limits: &Options) -> bool {
                 },
             ))
         };
-        is_linearizable(calls, access, limits)
+        let limits = Options {
+            shrink_time_limit: Duration::ZERO,
+            ..limits.clone()
+        };
+        linearize(calls, access, &limits).is_ok()
     };
     !calls.calls.iter().any(has_count) || fits(true) || fits(false)
 }
 
-/// Whether the boolean results of the updates of sets can mean that they changed their set.
-fn changes_are_possible<'a>(calls: &'a Calls, limits: &Options) -> bool {
-    let flag = |call: &Call| match result(call) {
+/// The boolean result of an operation on a set.
+fn flag(call: &Call) -> Option<bool> {
+    match result(call) {
         Some(Datum::Bool(flag)) if call.answer.as_ref() != Some(&call.argument) => Some(*flag),
         _ => None,
+    }
+}
+
+fn is_update(call: &Call) -> bool {
+    matches!(&*call.f, "add" | "remove")
+}
+
+fn has_flags(calls: &Calls) -> bool {
+    calls
+        .calls
+        .iter()
+        .any(|call| is_update(call) && flag(call).is_some())
+}
+
+/// An operation on an element, if an update returns whether it changed its set.
+fn set_access(call: &Call) -> Option<(&Datum, Access)> {
+    let (finds, stores) = match &*call.f {
+        "add" => (flag(call).map(|is_changed| i64::from(!is_changed)), Some(1)),
+        "remove" => (flag(call).map(i64::from), Some(0)),
+        "contains" => (flag(call).map(i64::from), None),
+        _ => return None,
     };
-    let access = |call: &'a Call| {
-        let (finds, stores) = match &*call.f {
-            "add" => (flag(call).map(|is_changed| i64::from(!is_changed)), Some(1)),
-            "remove" => (flag(call).map(i64::from), Some(0)),
-            "contains" => (flag(call).map(i64::from), None),
-            _ => return None,
-        };
-        Some((
-            &call.argument,
-            Access {
-                finds,
-                stores,
-                adds: 0,
-            },
-        ))
-    };
-    let has_flag = |call: &Call| matches!(&*call.f, "add" | "remove") && flag(call).is_some();
-    !calls.calls.iter().any(has_flag) || is_linearizable(calls, access, limits)
+    Some((
+        &call.argument,
+        Access {
+            finds,
+            stores,
+            adds: 0,
+        },
+    ))
 }
 
 /// The first successful release by a process that did not hold the lock, if other processes release their own. After an

@@ -16,7 +16,8 @@ use splitbrain_isolation::{
 
 use crate::counterexample::{bad_call, counterexample};
 use crate::{
-    Certified, CheckOptions, Claim, Counterexample, CycleStep, Error, Model, Outcome, Result, plural, rules,
+    Certified, CheckOptions, Claim, Counterexample, CycleStep, Error, Model, Outcome, Result, evidence,
+    plural, rules,
 };
 
 /// The reason of a level that held over so many transactions, with the anomalies that it `allowed`.
@@ -342,34 +343,40 @@ pub struct ShownAnomaly {
 }
 
 impl IsolationReport {
-    /// Of a history of transactions that was checked without a level.
-    pub fn of(
-        read: &Imported,
-        model: BuiltIn,
-        verdict: ClaimVerdict,
-        claim: &Claim,
-        options: &CheckOptions,
-    ) -> Option<Self> {
+    /// Of a history of transactions that was checked without a level, and did not pass. `None` if no level is decided, or if all
+    /// held: the verdict then has another cause, which applies to them too.
+    pub fn of(read: &Imported, model: BuiltIn, options: &CheckOptions) -> Option<Self> {
         let Content::Calls(calls) = &read.content else {
             return None;
         };
-        if !has_transactions(model) || claim.level().is_some() {
+        // What the search takes may be more than this knows, such as a key that is a list here and a register there.
+        let mut report = check_levels(calls, &limits_of_description(options, calls)).ok()?;
+        if report.verdict(Level::STRICT) == Some(ClaimVerdict::Valid) {
             return None;
         }
-        if verdict == ClaimVerdict::Valid {
-            return Some(Self::strict());
+        // A history that violates a level evidently could fail.
+        let could_fail =
+            || !report.anomalies.is_empty() || evidence::of_calls(calls, model.into(), options).is_empty();
+        let can_pass = !read.is_cut_off() && could_fail();
+        let mut is_incomplete = report.limit.is_some();
+        for (level, verdict) in &mut report.levels {
+            let lacks_times = level.order == Order::RealTime && read.format.has_only_sessions();
+            if *verdict == ClaimVerdict::Valid && (!can_pass || lacks_times) {
+                (*verdict, is_incomplete) = (ClaimVerdict::Unknown, true);
+            }
         }
-        // What the search takes may be more than this knows, such as a key that is a list here and a register there.
-        let report = check_levels(calls, &limits_of_description(options, calls)).ok()?;
         let is_known = |(_, standing): &(Level, ClaimVerdict)| *standing != ClaimVerdict::Unknown;
-        report.levels.iter().any(is_known).then(|| Self::new(&report))
+        report.levels.iter().any(is_known).then(|| Self {
+            incomplete: is_incomplete,
+            ..Self::new(&report)
+        })
     }
 
-    /// That all levels held.
+    /// That these levels held, and no others were checked.
     #[must_use]
-    pub fn strict() -> Self {
+    pub fn passed(levels: &[Level]) -> Self {
         Self {
-            held: vec![Level::STRICT.name()],
+            held: Level::strongest(levels).into_iter().map(Level::name).collect(),
             broken: Vec::new(),
             anomalies: Vec::new(),
             incomplete: false,

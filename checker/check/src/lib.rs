@@ -10,6 +10,7 @@ pub mod counterexample;
 pub mod custom;
 mod effect;
 mod error;
+pub mod evidence;
 pub mod explanation;
 mod flat;
 mod ignored;
@@ -17,7 +18,6 @@ mod ignored;
 pub mod isolation;
 mod model;
 mod naming;
-mod observations;
 mod operation;
 mod options;
 mod outcome;
@@ -84,7 +84,7 @@ pub enum Input<'a> {
     },
 }
 
-/// Checks a history against a claim, within the limits of `options`.
+/// Checks a history against a claim, within the limits of `options`. It is valid only if it [could have failed](evidence).
 ///
 /// # Errors
 /// If the claim does not apply to the history, or an operation does not belong to the model. A flat or streamed history may
@@ -99,11 +99,27 @@ pub fn check(history: Input<'_>, claim: &Claim, options: &CheckOptions) -> Resul
         }
         Input::Registers(registers) => match options.run {
             Some(run) => registers::check_run(registers, claim.consistency(), run, options),
-            None => registers::check_file(registers, claim.consistency(), options),
+            None => {
+                let mut outcome = registers::check_file(registers, claim.consistency(), options);
+                outcome.require(|| evidence::of_registers(registers.history, options));
+                outcome
+            }
         },
-        Input::Calls { source, calls, file } => calls::check(source, calls, file, claim, options)?,
+        Input::Calls { source, calls, file } => {
+            let mut outcome = calls::check(source, calls, file, claim, options)?;
+            if let Some(model) = outcome.model {
+                outcome.require(|| evidence::of_calls(calls, model, options));
+            }
+            outcome
+        }
         // These name their anomalies by their workload.
-        Input::Selected(selected) => return selected.check(claim, options),
+        Input::Selected(selected) => {
+            let mut outcome = selected.check(claim, options)?;
+            if options.explains {
+                outcome.require(|| evidence::of_calls(selected.calls, selected.workload.model, options));
+            }
+            return Ok(outcome.with_inline_warnings());
+        }
         Input::Streamed(streamed) => return streamed.check(claim, options),
         Input::FlatRegisters { history, has_keys } => {
             flat::check_registers(history, has_keys, claim, options).ok_or(Error::NeedsCalls)?

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::io::Read;
 
-use splitbrain_checker::call::{Call, Datum};
+use splitbrain_checker::call::Call;
 use splitbrain_checker::codec::{self, Format, Imported};
-use splitbrain_checker::history::{Outcome, ReadError};
+use splitbrain_checker::history::ReadError;
 use splitbrain_checker::model::BuiltIn;
 
 use crate::custom::Checker;
@@ -157,77 +157,6 @@ impl Model {
     pub fn has_leases(self) -> bool {
         self.is_one_of(&[BuiltIn::LeasedLock, BuiltIn::LeaseExpiry])
     }
-
-    /// Whether a call of a built-in model may store something.
-    #[must_use]
-    pub fn may_update(self, call: &Call) -> bool {
-        let is_read = |f: &str| {
-            [
-                "r", "rp", "read", "get", "contains", "poll", "dequeue", "pop", "drain",
-            ]
-            .contains(&f)
-        };
-        let reads = |step: &Datum| {
-            step.elements()
-                .and_then(|it| it.first()?.as_name())
-                .is_some_and(is_read)
-        };
-        match call.argument.elements().filter(|_| &*call.f == "txn") {
-            Some(steps) => !steps.into_iter().all(reads),
-            None => !is_read(&call.f),
-        }
-    }
-
-    /// Whether a call returned a result that could have been wrong.
-    #[must_use]
-    pub fn observes(self, call: &Call) -> bool {
-        use BuiltIn as M;
-        let is_read = |step: &&Datum| {
-            let f = step.elements().and_then(|step| step.first()?.as_name());
-            f.is_some_and(|f| f.starts_with(['r', 'p']))
-        };
-        let blind: &[&str] = match self.built_in() {
-            Some(
-                M::Register
-                | M::CasRegister
-                | M::MultiRegister
-                | M::Kv
-                | M::ListAppend
-                | M::LongFork
-                | M::LeasedLock,
-            ) => &["write", "w", "put", "append"],
-            Some(M::Set | M::Broadcast | M::CausalReverse | M::Sequential) => {
-                &["add", "remove", "broadcast", "write"]
-            }
-            Some(M::Watch) => &["put", "delete", "compact"],
-            Some(M::LeaseExpiry) => &["grant"],
-            Some(M::Counter) => &["add", "inc", "increment", "dec", "decrement"],
-            Some(M::Queue | M::FifoQueue | M::Stack) => &["enqueue", "push"],
-            Some(M::Bank | M::OverdraftBank) => &["transfer"],
-            Some(M::Kafka) => &["send", "assign", "commit", "subscribe", "crash"],
-            _ => &[],
-        };
-        match (self, &*call.f) {
-            // A cas that fails has found another value.
-            (Self::BuiltIn(_), "cas") => call.outcome != Outcome::Info,
-            _ if call.outcome != Outcome::Ok => false,
-            (Self::BuiltIn(_), "txn") => call
-                .answer
-                .as_ref()
-                .and_then(Datum::elements)
-                .is_some_and(|steps| steps.iter().any(is_read)),
-            (Self::Custom(checker), _) => checker.effect(call) != Some(crate::Effect::Writes),
-            // An update may return the count, or whether it changed the set.
-            (Self::BuiltIn(M::Counter), _)
-                if let Some(count @ Datum::Int(_)) = &call.answer
-                    && *count != call.argument =>
-            {
-                true
-            }
-            (Self::BuiltIn(M::Set), _) if matches!(call.answer, Some(Datum::Bool(_))) => true,
-            (_, f) => !blind.contains(&f),
-        }
-    }
 }
 
 impl From<BuiltIn> for Model {
@@ -250,7 +179,9 @@ impl fmt::Debug for Model {
 
 #[cfg(test)]
 mod tests {
+    use splitbrain_checker::call::Datum;
     use splitbrain_checker::codec::Content;
+    use splitbrain_checker::history::Outcome;
     use splitbrain_checker::linearizable::Options;
     use splitbrain_checker::model::BadCall;
 

@@ -45,6 +45,8 @@ pub struct Operation {
     pub key: Key,
     /// Its class.
     pub kind: OpKind,
+    /// Whether it only changes its client, so that its success says nothing about the system.
+    pub is_local: bool,
     /// Its outcome.
     pub outcome: Outcome,
     /// The time of its invocation.
@@ -130,6 +132,7 @@ impl From<&Op> for Operation {
             process: op.process,
             key: op.key,
             kind: op.action.into(),
+            is_local: false,
             outcome: op.outcome,
             invoked_ns: op.invoked_ns,
             completed_ns: op.completed_ns,

@@ -27,6 +27,8 @@ pub struct Outcome {
     pub verdict: ClaimVerdict,
     /// Why, in a sentence.
     pub reason: String,
+    /// Whether the verdict is unknown only because the history could not have failed.
+    pub lacks_evidence: bool,
     /// What was not decided when a limit was reached.
     pub undecided: Option<Left>,
     /// The ops that show a violation.
@@ -92,6 +94,7 @@ impl Outcome {
             read_mode: None,
             verdict,
             reason: String::new(),
+            lacks_evidence: false,
             undecided: None,
             counterexample: None,
             explanation: None,

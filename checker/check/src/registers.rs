@@ -7,7 +7,7 @@ use splitbrain_checker::call::Calls;
 use splitbrain_checker::certificate::certify;
 use splitbrain_checker::codec::{Imported, Placeholders};
 use splitbrain_checker::consistency::{Consistency, FinalState, Models};
-use splitbrain_checker::counterexample::AnomalyClass;
+use splitbrain_checker::counterexample::{self, AnomalyClass};
 use splitbrain_checker::history::{Action, History, Op, Outcome as OpOutcome, VersionScope};
 use splitbrain_checker::linearizable::Verdict;
 use splitbrain_checker::model::BadCall;
@@ -15,7 +15,7 @@ use splitbrain_checker::model::BadCall;
 use crate::counterexample::{of_registers, of_same_ops};
 use crate::explanation::Explanation;
 use crate::weak_models::{self, ByVersions};
-use crate::{Certified, CheckOptions, Left, Outcome, observations};
+use crate::{Certified, CheckOptions, Left, Outcome};
 use crate::{Counterexample, Naming, RunTimes, plural};
 
 /// A history of registers in the compact form.
@@ -58,13 +58,12 @@ pub fn held_over(history: &History) -> String {
     )
 }
 
-/// Checks a history that passes only if it could have failed.
+/// Checks a history that is not a part of a run.
 pub(crate) fn check_file(registers: Registers<'_>, wanted: Consistency, options: &CheckOptions) -> Outcome {
     let mut checked = match registers.history.ops.is_empty() {
         true => Outcome::unknown(0, "there are no ops to check"),
         false => check(registers, wanted, options),
     };
-    checked.weaken(observations::of_registers(registers.history));
     checked.read_mode = registers.read_mode.map(str::to_owned);
     checked
 }
@@ -194,12 +193,48 @@ fn has_order(history: &History, versions: VersionScope, wanted: Consistency, opt
             == Some(false)
 }
 
+/// Linearizable operations satisfy every weaker model, whatever their versions. If those of `found` are, they stand alone only with
+/// the operations that show that the history is not.
+fn add_nonlinearizable_ops(
+    found: &mut counterexample::Counterexample,
+    history: &History,
+    options: &CheckOptions,
+) {
+    let (limits, part) = (options.limits(), found.history(history));
+    if Models::new(&part, VersionScope::None, &limits).holds(Consistency::Linearizable) == Some(true)
+        && let Verdict::Invalid(other) =
+            Models::new(history, VersionScope::None, &limits).check(Consistency::Linearizable)
+    {
+        found.ops.extend(other.ops);
+        found.ops.sort_by_key(|it| it.index);
+        found.ops.dedup_by_key(|it| it.index);
+    }
+}
+
 /// Checks linearizability, or a weaker model in the order of the versions.
 fn by_versions(registers: Registers<'_>, wanted: Consistency, options: &CheckOptions) -> Outcome {
     let (history, versions) = (registers.history, registers.versions.unwrap_or_default());
     let mut checked = Models::new(history, versions, &options.limits()).check(wanted);
+    // A proof refers to the culprit of the search.
+    let is_last = checked.is_invalid() || !registers.is_preliminary;
+    let certificate = (options.certifies && is_last).then(|| certify(history, &checked, &options.limits()));
+    let blame = |checked: &mut Verdict, with_writes| {
+        if let (Verdict::Invalid(found), Consistency::Linearizable) = (checked, wanted)
+            && !(with_writes && found.class == AnomalyClass::LostWrite)
+        {
+            found.blame_outdated(history, versions, with_writes);
+        }
+    };
+    // The run is asked about the read that is at fault. If it then names a write, that says more than the write's version.
+    blame(&mut checked, false);
     if let Some(naming) = registers.naming {
         checked = naming.name(checked);
+    }
+    blame(&mut checked, true);
+    if let Verdict::Invalid(found) = &mut checked
+        && wanted != Consistency::Linearizable
+    {
+        add_nonlinearizable_ops(found, history, options);
     }
     if let Verdict::Invalid(found) = &mut checked
         && found.class == AnomalyClass::NoLinearization
@@ -214,8 +249,6 @@ fn by_versions(registers: Registers<'_>, wanted: Consistency, options: &CheckOpt
         }
     }
     let found = checked.counterexample();
-    let is_last = found.is_some() || !registers.is_preliminary;
-    let certificate = (options.certifies && is_last).then(|| certify(history, &checked, &options.limits()));
     let (verdict, reason) = match &checked {
         Verdict::Valid => (ClaimVerdict::Valid, held_over(history)),
         Verdict::Invalid(found) => (ClaimVerdict::Invalid, found.reason.clone()),

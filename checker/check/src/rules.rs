@@ -15,9 +15,14 @@ use splitbrain_checker::{ClaimVerdict, Verdict};
 
 use crate::calls::has_unordered_sessions;
 use crate::counterexample::{bad_call, counterexample};
-use crate::custom::{self, Checker, describe, describe_briefly};
+use crate::custom::{self, Checker, Details, describe, describe_briefly};
 use crate::explanation::Explanation;
-use crate::{CheckOptions, Claim, EVENTUAL, Error, Model, OWN_RULE, Outcome, Result, plural};
+use crate::{
+    CheckOptions, Claim, CounterexampleOp, EVENTUAL, Error, Model, OWN_RULE, Outcome, Result, plural,
+};
+
+/// How many operations of a counterexample a long value is compared with.
+const COMPARED_MAX: usize = 32;
 
 /// Checks the rule of the model, or eventual consistency. `None` if the claim is neither.
 pub(crate) fn check(
@@ -133,16 +138,16 @@ pub(crate) fn by_custom(
     let exists = |call: &u32| (*call as usize) < calls.calls.len();
     // The run must still get its results and its report.
     let checked = catch_unwind(AssertUnwindSafe(|| {
-        match checker.check_rules(&calls.calls, &options.limits()) {
+        match checker.check_in_detail(&calls.calls, &options.limits()) {
             Ok((custom::Verdict::Valid, _)) if has_unordered_sessions(read, calls) => {
                 let verdict = checker.check(&in_file_order(&calls.calls), &options.limits())?;
-                Ok((from_file_order(verdict, read.format), Vec::new()))
+                Ok((from_file_order(verdict, read.format), Details::default()))
             }
             checked => checked,
         }
     }));
     let checked = checked.map_err(|_| Error::Panicked(name))?;
-    let (verdict, rules) = checked.map_err(|bad| bad_call(read, file, &bad))?;
+    let (verdict, Details { rules, expected }) = checked.map_err(|bad| bad_call(read, file, &bad))?;
     let verdict = match verdict {
         custom::Verdict::Valid => Verdict::Valid,
         custom::Verdict::Unknown(why) => Verdict::Unknown(why),
@@ -188,10 +193,20 @@ pub(crate) fn by_custom(
         .explanation
         .iter_mut()
         .for_each(Explanation::forget_minimality);
-    for op in outcome.counterexample.iter_mut().flat_map(|found| &mut found.ops) {
-        let call = &calls.calls[op.index as usize];
-        (op.text, op.in_short) = (describe(call), Some(describe_briefly(call)));
-        op.in_short.take_if(|short| *short == op.text);
+    if let Some(found) = &mut outcome.counterexample {
+        let call = |op: &CounterexampleOp| &calls.calls[op.index as usize];
+        let last = found.ops.iter().rev().take(COMPARED_MAX).map(call);
+        let values = last.flat_map(|call| call.answer.iter().chain([&call.argument]));
+        let values = Vec::from_iter(values.map(ToString::to_string));
+        for op in &mut found.ops {
+            let others = if op.culprit && !expected.is_empty() {
+                &expected
+            } else {
+                &values
+            };
+            (op.text, op.in_short) = (describe(call(op)), Some(describe_briefly(call(op), others)));
+            op.in_short.take_if(|short| *short == op.text);
+        }
     }
     Ok(outcome)
 }

@@ -12,7 +12,7 @@ use splitbrain_search::time::sane_interval;
 
 use crate::counterexample::Counterexample;
 use crate::model::{Adapter, Call};
-use crate::{Model, Operation, Report};
+use crate::{Model, Operation, Report, Verdict, evidence};
 
 /// Each round gives the undecided parts this many times more memory, so that a hard part does not delay the violation of an easy
 /// one. Unlike a time slice, this finds the same violation on every machine.
@@ -48,12 +48,30 @@ pub(crate) type Part<'a, M> = Vec<TimedOp<Call<'a, M>>>;
     reason = "callers construct the initial state for this call"
 )]
 pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limits: Limits) -> Report {
-    if history.iter().all(|operation| operation.end.is_none()) {
-        return Report::unknown("no operation completed, so nothing was checked".to_owned());
+    check_with(&initial, history, &[], limits)
+}
+
+/// The same for a history beside which these requests `failed`.
+pub(crate) fn check_with<M: Model>(
+    initial: &M,
+    history: &[Operation<M::Op, M::Output>],
+    failed: &[M::Op],
+    limits: Limits,
+) -> Report {
+    let report = search(initial, &partition::<M>(history), limits);
+    if report.verdict() != Verdict::Valid {
+        return report;
     }
-    let (model, parts) = (Adapter(&initial), partition::<M>(history));
+    let missing = evidence::missing(initial, history, failed, |part| {
+        search(initial, &partition::<M>(part), limits).verdict() == Verdict::Invalid
+    });
+    missing.map_or(report, |missing| Report::unknown(missing.to_string()))
+}
+
+fn search<'a, M: Model>(initial: &'a M, parts: &[Part<'a, M>], limits: Limits) -> Report {
+    let model = Adapter(initial);
     let deadline = Instant::now().checked_add(limits.time);
-    let (mut open, mut round_bytes) = (Vec::from_iter(&parts), FIRST_ROUND_BYTES);
+    let (mut open, mut round_bytes) = (Vec::from_iter(parts), FIRST_ROUND_BYTES);
     while !open.is_empty() {
         let bytes = match open.len() {
             1 => limits.memory_bytes,
@@ -69,7 +87,7 @@ pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limi
             match decided {
                 Decided::Linearizable(_) => {}
                 Decided::Refuted(Refuted::BySearch { culprit, dead }) => {
-                    return Report::invalid(Counterexample::new(&model, part, culprit, dead.first()));
+                    return Report::invalid(Counterexample::new(initial, part, culprit, dead.first()));
                 }
                 Decided::Unknown(LimitExceeded::Memory, _) if bytes < limits.memory_bytes => {
                     undecided.push(part);
@@ -90,28 +108,37 @@ pub fn check<M: Model>(initial: M, history: &[Operation<M::Op, M::Output>], limi
         }
         (open, round_bytes) = (undecided, round_bytes.saturating_mul(ROUND_FACTOR));
     }
-    Report::valid(history.len(), parts.len())
+    Report::valid(parts.iter().map(Vec::len).sum(), parts.len())
 }
 
 /// The operations of each independent object, in the order of their first occurrence.
-fn partition<M: Model>(history: &[Operation<M::Op, M::Output>]) -> Vec<Part<'_, M>> {
+fn partition<'a, M: Model + 'a>(
+    history: impl IntoIterator<Item = &'a Operation<M::Op, M::Output>>,
+) -> Vec<Part<'a, M>> {
     let (mut numbers, mut parts) = (HashMap::new(), Vec::new());
-    for Operation { op, start_ns, end } in history {
-        let (end_ns, output) = end.as_ref().map(|(end_ns, output)| (*end_ns, output)).unzip();
-        assert!(
-            end_ns.is_none_or(|end_ns| end_ns >= *start_ns),
-            "{op:?} ends before it starts; record both times on one clock"
-        );
-        let (start_ns, end_ns) = sane_interval(*start_ns, end_ns);
-        let number = *numbers.entry(M::partition(op)).or_insert(parts.len());
+    for operation in history {
+        let number = *numbers.entry(M::partition(&operation.op)).or_insert(parts.len());
         parts.resize_with(numbers.len(), Vec::new);
-        parts[number].push(TimedOp {
-            op: (op, output),
-            start_ns,
-            end_ns,
-        });
+        parts[number].push(timed::<M>(operation));
     }
     parts
+}
+
+/// An operation as the search takes it.
+pub(crate) fn timed<M: Model>(
+    Operation { op, start_ns, end }: &Operation<M::Op, M::Output>,
+) -> TimedOp<Call<'_, M>> {
+    let (end_ns, output) = end.as_ref().map(|(end_ns, output)| (*end_ns, output)).unzip();
+    assert!(
+        end_ns.is_none_or(|end_ns| end_ns >= *start_ns),
+        "{op:?} ends before it starts; record both times on one clock"
+    );
+    let (start_ns, end_ns) = sane_interval(*start_ns, end_ns);
+    TimedOp {
+        op: (op, output),
+        start_ns,
+        end_ns,
+    }
 }
 
 /// The results of the parts in their order, at least up to the first that is refuted.

@@ -2,14 +2,16 @@
 
 use std::fmt::{self, Debug};
 
+use splitbrain_search::model::Model as _;
 use splitbrain_search::model::window::{self, Requests as _};
+use splitbrain_search::text::around_difference;
 
 use crate::Model;
 use crate::check::Part;
-use crate::model::Adapter;
+use crate::model::{Adapter, Lenient};
 
-/// The number of characters of a value that are shown.
-const VALUE_CHARS_MAX: usize = 200;
+/// How many recorded results are tried, to find others that a model allows.
+const TRIED_MAX: usize = 1000;
 /// The number of operations that are shown without being part of an order.
 const UNORDERED_MAX: usize = 8;
 
@@ -38,60 +40,106 @@ pub(crate) struct Counterexample {
     pub(crate) rows: Vec<Row>,
 }
 
-fn shown(value: &impl Debug) -> String {
-    let text = format!("{value:?}");
-    match text.char_indices().nth(VALUE_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
+pub(crate) fn shown(value: &impl Debug) -> String {
+    around_difference(&debug(value), None::<&str>)
+}
+
+fn debug(value: &impl Debug) -> String {
+    format!("{value:?}")
+}
+
+/// The results of a request that are known to be possible in a state, and whether the model has a choice. It cannot list them, so
+/// the candidates are those that `apply` returns before and after the request, and those in the history.
+fn allowed<'a, M: Model>(initial: &M, part: &Part<'a, M>, state: &M, op: &'a M::Op) -> (Vec<String>, bool) {
+    let model = Lenient(Adapter(initial));
+    let successors = model.step(state, &(op, None));
+    let has_choice = successors.iter().any(|it| *it != successors[0]);
+    let states = [state]
+        .into_iter()
+        .chain(successors.iter().filter(|_| has_choice));
+    let applied = Vec::from_iter(
+        states
+            .take(TRIED_MAX)
+            .flat_map(|state| model.expected(state, &(op, None))),
+    );
+    let recorded = part.iter().rev().filter_map(|it| it.op.1).take(TRIED_MAX);
+    let mut results = Vec::new();
+    for result in applied.iter().chain(recorded) {
+        if !results.contains(&result)
+            && !Lenient(Adapter(initial))
+                .step(state, &(op, Some(result)))
+                .is_empty()
+        {
+            results.push(result);
+        }
     }
+    let has_choice = has_choice || results.len() > 1;
+    (results.iter().map(debug).collect(), has_choice)
 }
 
 impl Counterexample {
     /// `dead` is an order that `culprit` cannot extend, with its last state.
     pub(crate) fn new<'a, M: Model>(
-        model: &Adapter<'a, M>,
+        initial: &'a M,
         part: &Part<'a, M>,
         culprit: u32,
         dead: Option<&(M, Vec<u32>)>,
     ) -> Self {
-        let row = |role: Role, at: u32| {
-            let timed = &part[at as usize];
-            let (op, output) = timed.op;
-            let text = format!("{} -> {}", shown(op), output.map_or("?".to_owned(), shown));
-            Row {
-                role,
-                text,
-                start_ns: timed.start_ns,
-                end_ns: timed.end_ns,
-            }
-        };
-        let (wrong, call) = (row(Role::Culprit, culprit), &part[culprit as usize].op);
-        let mut reason = format!("no linearization explains {}", wrong.text);
-        let (mut rows, mut unordered_max) = (Vec::new(), UNORDERED_MAX);
-        if let Some(window) = dead.and_then(|dead| window::find(model, part, dead, culprit)) {
-            let results = String::from_iter(model.expected(&window.last, call).iter().map(shown));
-            reason += ". ";
-            reason += &window.describe([&shown(&window.first), &shown(&window.last)], Some(&results), "");
-            rows.extend(window.ops.iter().map(|at| row(Role::Ordered, *at)));
-            if window.later > 0 {
-                // They are at the end of the order, far from the window.
-                unordered_max = 0;
-            }
-        }
+        let ((request, observed), end_ns) = (part[culprit as usize].op, part[culprit as usize].end_ns);
         let mut is_ordered = vec![false; part.len()];
         dead.iter()
             .flat_map(|(_, order)| order)
             .chain([&culprit])
             .for_each(|at| is_ordered[*at as usize] = true);
-        let mut unordered = Vec::from_iter((0..part.len() as u32).filter(|at| !is_ordered[*at as usize]));
-        unordered.retain(|at| Some(part[*at as usize].start_ns) <= wrong.end_ns);
-        unordered.sort_by_key(|at| part[*at as usize].start_ns);
+        let mut begun = Vec::from_iter((0..part.len() as u32).filter(|at| *at != culprit));
+        begun.retain(|at| Some(part[*at as usize].start_ns) <= end_ns);
+        begun.sort_by_key(|at| part[*at as usize].start_ns);
+        let unordered = Vec::from_iter(begun.iter().copied().filter(|at| !is_ordered[*at as usize]));
+        let unordered = &unordered[unordered.len().saturating_sub(UNORDERED_MAX)..];
+        let model = Lenient(Adapter(initial));
+        let window = dead.and_then(|dead| window::find(&model, part, dead, culprit, unordered));
+        let (results, has_choice) = window
+            .as_ref()
+            .map_or_default(|window| allowed(initial, part, &window.last, request));
+        let observed = observed.map(debug);
+        let row = |role: Role, at: &u32| {
+            let timed = &part[*at as usize];
+            let (op, output) = timed.op;
+            let others = if role == Role::Culprit {
+                &results[..]
+            } else {
+                observed.as_slice()
+            };
+            let output = output.map_or("?".to_owned(), |output| around_difference(&debug(output), others));
+            Row {
+                role,
+                text: format!("{} -> {output}", around_difference(&debug(op), [debug(request)])),
+                start_ns: timed.start_ns,
+                end_ns: timed.end_ns,
+            }
+        };
+        let wrong = row(Role::Culprit, &culprit);
+        let mut reason = format!("no linearization explains {}", wrong.text);
+        if let Some(window) = &window {
+            let results = Vec::from_iter(results.iter().map(|it| around_difference(it, &observed)));
+            let expected = match (window::alternatives(&results), has_choice) {
+                _ if results.is_empty() => "the model rejects that result".to_owned(),
+                (result, false) => format!("`apply` returns {result}"),
+                (results, true) => format!("the result can be {results}, or any other that `step` allows"),
+            };
+            let states = [&window.first, &window.last].map(debug);
+            let [first, last] = states.each_ref().map(|state| around_difference(state, &states));
+            reason = format!("{reason}. {}", window.describe([&first, &last], &expected));
+        }
+        let (ordered, unordered) = match &window {
+            // The unordered operations are at the end of the order, far from the window.
+            Some(window) if window.later > 0 => (&window.ops, &[][..]),
+            Some(window) => (&window.ops, unordered),
+            None => (&begun, &[][..]),
+        };
+        let mut rows = Vec::from_iter(ordered.iter().map(|at| row(Role::Ordered, at)));
         rows.push(wrong);
-        rows.extend(
-            unordered[unordered.len().saturating_sub(unordered_max)..]
-                .iter()
-                .map(|at| row(Role::Unordered, *at)),
-        );
+        rows.extend(unordered.iter().map(|at| row(Role::Unordered, at)));
         let origin_ns = rows.iter().map(|row| row.start_ns).min().unwrap_or(0);
         for row in &mut rows {
             (row.start_ns, row.end_ns) = (

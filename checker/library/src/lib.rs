@@ -37,6 +37,7 @@
 mod check;
 mod content;
 mod counterexample;
+mod evidence;
 mod html;
 mod model;
 mod recorder;

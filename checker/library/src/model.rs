@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use splitbrain_search::model as search;
 
@@ -70,11 +71,31 @@ impl<'a, M: Model> search::Model for Adapter<'a, M> {
     }
 }
 
-impl<M: Model> search::window::Requests for Adapter<'_, M> {
+/// The same for states that no order of the history may reach, which a model need not handle. A request that panics is impossible.
+pub(crate) struct Lenient<'a, M>(pub(crate) Adapter<'a, M>);
+
+impl<'a, M: Model> search::Model for Lenient<'a, M> {
+    type State = M;
+    type Op = Call<'a, M>;
+
+    fn initial(&self) -> M {
+        self.0.initial()
+    }
+
+    fn step(&self, state: &M, call: &Self::Op) -> Vec<M> {
+        catch_unwind(AssertUnwindSafe(|| self.0.step(state, call))).unwrap_or_default()
+    }
+
+    fn is_pure(&self, call: &Self::Op) -> bool {
+        self.0.is_pure(call)
+    }
+}
+
+impl<M: Model> search::window::Requests for Lenient<'_, M> {
     type Output = M::Output;
 
     fn expected(&self, state: &M, (op, _): &Self::Op) -> Vec<M::Output> {
-        vec![state.clone().apply(op)]
+        Vec::from_iter(catch_unwind(AssertUnwindSafe(|| state.clone().apply(op))))
     }
 
     fn is_same_request(&self, (one, _): &Self::Op, (other, _): &Self::Op) -> bool {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Instant;
 
+use crate::check::check_with;
 use crate::{Limits, Model, Report, Verdict};
 
 /// A request, with the interval in which it took effect.
@@ -24,8 +25,9 @@ pub struct Recorder<Op, Output>(Arc<Mutex<Log<Op, Output>>>);
 
 #[derive(Debug)]
 struct Log<Op, Output> {
-    /// An operation that had no effect is removed.
+    /// An operation that had no effect is moved to `failed`.
     operations: Vec<Option<Operation<Op, Output>>>,
+    failed: Vec<Op>,
     /// The first operation that a panic interrupted.
     panicked: Option<usize>,
     origin: Instant,
@@ -47,6 +49,7 @@ impl<Op, Output> Recorder<Op, Output> {
     pub fn new() -> Self {
         Self(Arc::new(Mutex::new(Log {
             operations: Vec::new(),
+            failed: Vec::new(),
             panicked: None,
             origin: Instant::now(),
             last_ns: 0,
@@ -95,15 +98,20 @@ impl<Op, Output> Recorder<Op, Output> {
     ///
     /// # Panics
     /// If the model does.
+    #[allow(
+        clippy::needless_pass_by_value,
+        reason = "callers construct the initial state for this call"
+    )]
     pub fn check<M: Model<Op = Op, Output = Output>>(&self, initial: M) -> Report
     where
         Op: Clone + Debug,
         Output: Clone,
     {
-        let report = crate::check(initial, &self.history(), Limits::default());
+        let failed = self.log().failed.clone();
+        let report = check_with(&initial, &self.history(), &failed, Limits::default());
         let log = self.log();
         match log.panicked.and_then(|index| log.operations[index].as_ref()) {
-            Some(Operation { op, .. }) if report.verdict() == Verdict::Valid => Report::unknown(format!(
+            Some(Operation { op, .. }) if report.verdict() != Verdict::Invalid => Report::unknown(format!(
                 "{op:?} panicked; fix that, or catch the panic inside the operation and return it as a result"
             )),
             _ => report,
@@ -144,7 +152,9 @@ impl<Op, Output> Pending<Op, Output> {
 
     /// Records that it certainly had no effect, and never will.
     pub fn fail(self) {
-        self.recorder.log().operations[self.index] = None;
+        let mut log = self.recorder.log();
+        let failed = log.operations[self.index].take();
+        log.failed.extend(failed.map(|operation| operation.op));
     }
 }
 

@@ -13,7 +13,8 @@ pub enum Verdict {
     Valid,
     /// No such order exists.
     Invalid,
-    /// A limit was reached, no operation completed, or one panicked.
+    /// A limit was reached, an operation panicked, or the history could not have failed: a variant of the request never
+    /// succeeded, or no result depends on an update.
     Unknown,
 }
 

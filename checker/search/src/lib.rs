@@ -4,10 +4,12 @@
 //! file formats, and `splitbrain-linearizability` a small interface for tests, which needs few dependencies this way.
 
 pub mod budget;
+pub mod evidence;
 pub mod frontier;
 pub mod model;
 mod options;
 pub mod sort;
+pub mod text;
 pub mod time;
 
 pub use options::Options;

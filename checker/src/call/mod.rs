@@ -169,6 +169,14 @@ fn has_no_result(f: &str) -> bool {
     functions.contains(&f)
 }
 
+/// Two values for a message, each shortened around their difference.
+pub(crate) fn contrasted(values: [&Datum; 2]) -> [String; 2] {
+    let texts = values.map(Datum::to_string);
+    texts
+        .each_ref()
+        .map(|text| crate::around_difference(text, &texts))
+}
+
 /// Truncates text for a message, because input values can have any length.
 pub(crate) fn short(text: &str) -> Cow<'_, str> {
     const MAX: usize = 60;

@@ -4,7 +4,7 @@
 use rustc_hash::FxHashSet;
 
 use super::keys::{is_empty, is_query, is_steps};
-use crate::call::{Call, CallError, Datum, short};
+use crate::call::{Call, CallError, Datum, contrasted, short};
 use crate::history::Outcome;
 
 /// The fix for a contradicting value.
@@ -43,7 +43,7 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<bool, (u64, CallError)> {
             && *response != call.argument
             && is_of_one_kind(&call.argument, response)
         {
-            return Err((event, contradiction(&invocation(call), response, FIX_VALUE)));
+            return Err((event, contradiction(&call.f, &call.argument, response, FIX_VALUE)));
         }
         if was_open {
             let is_open = written(call).any(|value| *value == Datum::Nil);
@@ -54,11 +54,11 @@ pub(super) fn settle_all(calls: &mut [Call]) -> Result<bool, (u64, CallError)> {
     match unknown.filter(|_| is_any_filled && has_unwritten_result(calls)) {
         Some(event) => Err((
             event,
-            contradiction(
-                "an indeterminate update without a value",
-                &Datum::Nil,
-                FIX_UNKNOWN,
-            ),
+            CallError::OtherValue {
+                invoked: "an indeterminate update without a value".to_owned(),
+                completed: Datum::Nil.to_string(),
+                fix: FIX_UNKNOWN,
+            },
         )),
         None => Ok(is_any_filled && unknown.is_some()),
     }
@@ -94,13 +94,13 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
                     .as_sequence()
                     .is_none_or(|values| !values.contains(response)) =>
         {
-            return Err(contradiction(&invocation(call), response, FIX_EFFECT));
+            return Err(contradiction(&call.f, &call.argument, response, FIX_EFFECT));
         }
         f if *response == Datum::Bool(false)
             && (matches!(f, "acquire" | "lock" | "broadcast")
                 || is_write(f) && call.argument != Datum::Nil) =>
         {
-            return Err(contradiction(&invocation(call), response, FIX_EFFECT));
+            return Err(contradiction(&call.f, &call.argument, response, FIX_EFFECT));
         }
         // A boolean reports whether the set changed.
         f if is_set_update(f) => {
@@ -113,7 +113,7 @@ pub(super) fn settle(call: &mut Call) -> Result<(), CallError> {
             if fills(&call.argument, response) {
                 call.argument = response.clone();
             } else if is_of_one_kind(&call.argument, response) {
-                return Err(contradiction(&invocation(call), response, FIX_VALUE));
+                return Err(contradiction(&call.f, &call.argument, response, FIX_VALUE));
             }
         }
         _ => {}
@@ -202,14 +202,11 @@ fn has_unwritten_result(calls: &[Call]) -> bool {
     })
 }
 
-fn invocation(call: &Call) -> String {
-    format!("{} {}", short(&call.f), short(&call.argument.to_string()))
-}
-
-fn contradiction(invoked: &str, completed: &Datum, fix: &'static str) -> CallError {
+fn contradiction(f: &str, invoked: &Datum, completed: &Datum, fix: &'static str) -> CallError {
+    let [invoked, completed] = contrasted([invoked, completed]);
     CallError::OtherValue {
-        invoked: invoked.to_owned(),
-        completed: short(&completed.to_string()).into_owned(),
+        invoked: format!("{} {invoked}", short(f)).trim_start().to_owned(),
+        completed,
         fix,
     }
 }
@@ -276,7 +273,7 @@ fn same_steps(invoked: &Datum, completed: &Datum) -> Result<(), CallError> {
         })
     };
     match first.filter(|_| invoked.len() > REORDERED_MAX || !is_reordered()) {
-        Some((invoked, completed)) => Err(contradiction(&short(&invoked.to_string()), completed, FIX_TXN)),
+        Some((invoked, completed)) => Err(contradiction("", invoked, completed, FIX_TXN)),
         None => Ok(()),
     }
 }

@@ -1,8 +1,9 @@
 //! Reads a history of JSON lines repeatedly, without loading it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::BufRead;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
@@ -36,6 +37,8 @@ pub struct Stream {
     marks: Marks,
     /// The calls without a completion, by position.
     unfinished: BTreeMap<u32, Call>,
+    /// The names of its operations.
+    pub(crate) names: BTreeSet<Arc<str>>,
 }
 
 /// A call whose result may not have been parsed yet.
@@ -96,14 +99,20 @@ impl Stream {
             is_truncated: false,
             marks: Marks::default(),
             unfinished: BTreeMap::new(),
+            names: BTreeSet::new(),
         };
-        while (reader.next().map_err(|failure| stream.error(failure))?).is_some() {}
+        while let Some(entry) = reader.next().map_err(|failure| stream.error(failure))? {
+            stream.names.insert(entry.call.f);
+        }
         if reader.invoked == 0 {
             return Err(stream.error((1, Problem::Empty)));
         }
         (stream.lines, stream.is_truncated) = (reader.lines, reader.is_truncated);
         stream.marks = reader.marks;
         stream.unfinished = reader.open.into_values().collect();
+        stream
+            .names
+            .extend(stream.unfinished.values().map(|call| call.f.clone()));
         Ok(stream)
     }
 

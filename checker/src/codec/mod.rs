@@ -210,6 +210,14 @@ impl Imported {
         Some(history)
     }
 
+    /// Whether the file ends within an event or a list, so that it lacks an unknown number of events.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        self.warnings
+            .iter()
+            .any(|it| matches!(it, Warning::CutOff { .. }))
+    }
+
     /// The annotations of the calls.
     #[must_use]
     pub fn marks(&self) -> &Marks {

@@ -1,6 +1,7 @@
 //! Counterexamples: the few operations that show a violation, with an explanation.
 
 mod anomaly;
+mod blame;
 pub(crate) mod candidate;
 mod classify;
 mod explain;

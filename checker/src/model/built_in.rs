@@ -23,6 +23,7 @@ use crate::Verdict;
 use crate::budget::LimitExceeded;
 use crate::call::{Call, Calls, Datum, Marks};
 use crate::certificate::{Certificate, Refusal};
+use crate::history::Outcome;
 use crate::linearizable::{Options, in_pool};
 use crate::orders::ObjectOrders;
 
@@ -226,6 +227,22 @@ impl BuiltIn {
     #[must_use]
     pub fn is_guarded_access(self, call: &Call) -> bool {
         self == Self::LeasedLock && matches!(&*call.f, "read" | "write")
+    }
+
+    /// Whether a call only moved its own consumer.
+    #[must_use]
+    pub fn is_local(self, call: &Call) -> bool {
+        self == Self::Kafka && call.outcome == Outcome::Ok && matches!(&*call.f, "assign" | "subscribe")
+    }
+
+    /// Whether a call that is not `ok` still ended as it should: a cas may find another value, and a consumer is told to crash.
+    #[must_use]
+    pub fn expects_outcome(self, call: &Call) -> bool {
+        match self {
+            Self::CasRegister => &*call.f == "cas" && call.outcome == Outcome::Fail,
+            Self::Kafka => &*call.f == "crash",
+            _ => false,
+        }
     }
 
     /// Whether [`check_eventual`](super::check_eventual) supports this model.

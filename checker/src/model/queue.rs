@@ -8,7 +8,7 @@ use super::lower::{
     BadCall, Named, Names, Object, Part, Symbols, inserts_nil, may_have_happened, no_such, objects, ok_result,
 };
 use super::occupancy::impossible_empty;
-use super::why::{Case, Change, Question, describe_call, value};
+use super::why::{Case, Change, Question, describe_call};
 use super::{Model, Shortcut, TimedOp, stack};
 use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
@@ -240,7 +240,7 @@ impl<D: Discipline> Queue<D> {
             "pop" => ("popped", "pushed"),
             _ => ("dequeued", "enqueued"),
         };
-        let saw = format!("{} {removed} {}", case.who(case.culprit), value(name));
+        let saw = format!("{} {removed} {}", case.who(case.culprit), case.value(name));
         let last = (case.end_ns(), case.culprit);
         let has_returned = |at: u32, op: &TimedOp<Op>| op.end_ns.is_some_and(|end| (end, at) < last);
         let inserts = || case.others().filter(|(_, op)| op.op == Op::Insert(element));
@@ -299,7 +299,7 @@ impl<D: Discipline> Queue<D> {
             };
             Some(format!(
                 "{saw} while {} was still there, though {} had returned before {} began",
-                value(&case.call(other).argument),
+                case.value(&case.call(other).argument),
                 describe_call(case.call(first)),
                 describe_call(case.call(second)),
             ))

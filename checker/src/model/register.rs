@@ -5,7 +5,7 @@ use super::initial::{Touch, unwritten};
 use super::lower::{
     BadCall, Named, Names, Part, Symbols, may_have_happened, no_such, objects, ok_result, pair,
 };
-use super::why::{Case, Change, Question, describe_call, value};
+use super::why::{Case, Change, Question, describe_call};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
@@ -132,9 +132,9 @@ impl Named for Register {
         case.explain_question(&Question {
             saw: match is_cas {
                 true => format!("{} succeeded", describe_call(case.call(case.culprit))),
-                false => format!("{} read {}", case.who(case.culprit), value(name)),
+                false => format!("{} read {}", case.who(case.culprit), case.value(name)),
             },
-            made: format!("wrote {}", value(name)),
+            made: format!("wrote {}", case.value(name)),
             at_first: seen == 0,
             change: &change,
             shows_not: &|op| match *op {

@@ -6,6 +6,7 @@
 //! a generic reason is reported.
 
 use super::TimedOp;
+use crate::around_difference;
 use crate::call::{Call, Calls, Datum, short};
 use crate::counterexample::gap;
 use crate::history::Outcome;
@@ -75,6 +76,18 @@ impl<O> Case<'_, O> {
     /// The process of an op, such as "process 1".
     pub(super) fn who(&self, op: u32) -> String {
         format!("process {}", self.call(op).process)
+    }
+
+    /// A value as part of a sentence, with what distinguishes it from the others in the counterexample.
+    pub(super) fn value(&self, datum: &Datum) -> String {
+        let calls = self
+            .shown
+            .iter()
+            .rev()
+            .take(QUESTIONS_MAX)
+            .map(|op| self.call(*op));
+        let values = calls.flat_map(|call| call.answer.iter().chain([&call.argument]));
+        around_difference(&datum.to_string(), values.map(Datum::to_string))
     }
 
     /// When the culprit returned. Ops that began later cannot explain it.

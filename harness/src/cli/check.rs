@@ -14,14 +14,15 @@ use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::Warning;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_isolation::{Isolation, Level, Order};
+use splitbrain_reports::assessment::Gap;
 use splitbrain_reports::results::ClaimVerdict;
-use splitbrain_runner::assess::names::FINAL_READS;
+use splitbrain_runner::assess::names::{FINAL_READS, HISTORY_COMPLETE};
 use splitbrain_runner::config::registry::Registry;
 
 use super::check_assessment;
 use super::check_claim::{OWN_CLAIMS, Run};
 use super::check_modes::check_modes;
-use super::check_notes::{note_injectors, note_no_times};
+use super::check_notes::{CUT_OFF, note_injectors, note_no_times};
 use super::check_report::{FileReport, json, prose, summary, unreadable};
 use super::witness::{self, WitnessArgs};
 use super::{history_file, visualise};
@@ -231,11 +232,30 @@ fn check_file(
     if file.is_dir() {
         checked.add_run(file, run.as_ref(), registry)?;
     }
-    checked.report.isolation = model
+    let report = &mut checked.report;
+    if report.verdict == ClaimVerdict::Valid && read.is_cut_off() {
+        report
+            .assessment
+            .gaps
+            .push(Gap::new(HISTORY_COMPLETE, CUT_OFF, None));
+        (report.verdict, report.reason) = (ClaimVerdict::Unknown, CUT_OFF.to_owned());
+        checked.certificate = None;
+    } else {
+        report.reason += &caveats(read);
+    }
+    if let Some(model) = model
         .built_in()
-        .and_then(|model| IsolationReport::of(read, model, checked.report.verdict, claim, &options));
-    checked.report.initial = args.by.initial().map(Datum::to_string);
-    checked.report.reason += &caveats(read);
+        .filter(|it| isolation::has_transactions(*it) && claim.level().is_none())
+    {
+        report.isolation = match (report.verdict, &run) {
+            (ClaimVerdict::Valid, None) => Some(IsolationReport::passed(&[Level::STRICT])),
+            (ClaimVerdict::Valid, Some(run)) => {
+                run.level(args)?.map(|level| IsolationReport::passed(&[level]))
+            }
+            _ => IsolationReport::of(read, model, &options),
+        };
+    }
+    report.initial = args.by.initial().map(Datum::to_string);
     Ok(checked)
 }
 
@@ -345,7 +365,7 @@ fn check_flat(file: &Path, claim: &Claim, args: &CheckArgs) -> Option<Checked> {
             outcome,
             [parse_ms, check_ms],
         );
-        checked.report.isolation = is_strict.then(IsolationReport::strict);
+        checked.report.isolation = is_strict.then(|| IsolationReport::passed(&[Level::STRICT]));
         Some(checked)
     };
     let (path, started) = (history_file::history_of(file), Instant::now());

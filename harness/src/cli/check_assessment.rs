@@ -1,8 +1,13 @@
 //! The findings, gaps and limits of a `check`: those of the history, and those that only its run can know.
 
-use splitbrain_check::Outcome;
+use splitbrain_check::{Outcome, evidence};
+use splitbrain_checker::codec::{Content, Imported};
+use splitbrain_checker::model::BuiltIn;
 use splitbrain_reports::assessment::{Assessment, Finding, FindingKind, Gap, Limit, RuleOutcome};
 use splitbrain_reports::results::{ClaimVerdict, RunResults, RunVerdict};
+
+use super::check::CheckArgs;
+use super::check_notes::CUT_OFF;
 
 /// The assessment of a history that was checked for this model.
 pub(super) fn of_history(checked: &Outcome, model: &str) -> Assessment {
@@ -33,6 +38,16 @@ pub(super) fn of_history(checked: &Outcome, model: &str) -> Assessment {
     let limit = |warning| Limit::of_run("history", warning, None);
     assessment.limits.extend(checked.warnings.iter().map(limit));
     assessment
+}
+
+/// Why a history does not pass although a witness shows that it is valid.
+pub(super) fn missing_evidence(read: &Imported, model: BuiltIn, args: &CheckArgs) -> Option<String> {
+    let missing = match &read.content {
+        _ if read.is_cut_off() => return Some(CUT_OFF.to_owned()),
+        Content::Native(parsed) => evidence::of_registers(&parsed.history, &args.options()),
+        Content::Calls(calls) => evidence::of_calls(calls, model.into(), &args.options()),
+    };
+    missing.first().map(ToString::to_string)
 }
 
 /// Adds what a run observed outside its history. `excuse` says why its system promises nothing. Unless the run `is_recorded`,

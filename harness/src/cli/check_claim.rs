@@ -9,6 +9,7 @@ use splitbrain_checker::codec::{Format, Imported};
 use splitbrain_checker::consistency::Consistency;
 use splitbrain_checker::history::{Action, DataModel, History, Op, ReadModeId};
 use splitbrain_checker::model::BuiltIn;
+use splitbrain_isolation::Level;
 use splitbrain_reports::results::{ClaimVerdict, JOINT};
 use splitbrain_runner::config::registry::Registry;
 
@@ -67,6 +68,25 @@ impl<'a> Run<'a> {
     /// The model of its workload, unless that has registers.
     pub(super) fn model(&self) -> Option<Model> {
         Some(self.test.ops()?.model)
+    }
+
+    /// The isolation level that is checked for all selected read modes: the weakest of their claims, if the others imply it.
+    pub(super) fn level(&self, args: &CheckArgs) -> Result<Option<Level>> {
+        let requested = self.requested_mode(args)?;
+        let modes = self.test.read_modes.iter().enumerate();
+        let level = |claim: &str| match claim == Consistency::Linearizable.name() {
+            true => Some(Level::STRICT),
+            false => claim.parse().ok(),
+        };
+        let levels: Option<Vec<Level>> = modes
+            .filter(|(at, _)| requested.is_none_or(|requested| requested == *at))
+            .map(|(_, mode)| level(&mode.claim))
+            .collect();
+        let levels = levels.unwrap_or_default();
+        Ok(levels
+            .iter()
+            .copied()
+            .find(|weakest| levels.iter().all(|it| it.implies(*weakest))))
     }
 
     /// Why its system promises nothing: more nodes may have been Byzantine than it tolerates.

@@ -81,11 +81,15 @@ pub(super) fn check_modes(
         }
         names.push(name);
     }
-    let mut combined = match undecided {
-        Some(undecided) => return Ok((model.name(), undecided)),
-        None if is_joint => check_part(history, None, 1)?,
-        None => Outcome::empty(history.ops.len(), ClaimVerdict::Valid),
+    let mut combined = match is_joint {
+        true => check_part(history, None, 1)?,
+        false => Outcome::empty(history.ops.len(), ClaimVerdict::Valid),
     };
+    match undecided {
+        Some(_) if combined.verdict == ClaimVerdict::Invalid => return Ok((model.name(), combined)),
+        Some(undecided) => return Ok((model.name(), undecided)),
+        None => {}
+    }
     match combined.verdict {
         ClaimVerdict::Valid => {
             (combined.reason, combined.warnings) = (held_for_each(history, model.name()), warnings);

@@ -8,6 +8,10 @@ use splitbrain_checker::call::{Calls, Datum};
 
 use crate::output;
 
+/// Why a file that is cut off does not pass.
+pub(super) const CUT_OFF: &str = "the file is truncated, and the missing events may include a violation; copy or record it again. \
+    If the last event is complete, end it with a line break, and close any enclosing list";
+
 /// Reports that a history has no times. Of many files, only the first few are named.
 pub(super) fn note_no_times(file: &Path) {
     const NAMED_MAX: usize = 3;

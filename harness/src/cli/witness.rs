@@ -22,6 +22,7 @@ use splitbrain_isolation::Level;
 use splitbrain_reports::results::ClaimVerdict;
 
 use super::check::{CheckArgs, caveats, exit, format_warning, lacks_real_time};
+use super::check_assessment::missing_evidence;
 use super::check_modes::of_mode;
 use super::history_file::{self, history_of, is_same_file, is_stdin};
 use super::witness_levels::LevelWitness;
@@ -264,6 +265,7 @@ fn verify_witness(path: &Path, file: &Path, args: &CheckArgs) -> Result<Exit> {
         },
     };
     let (verdict, reason) = lacks_real_time(format, consistency, verdict)
+        .or_else(|| (verdict == ClaimVerdict::Valid).then(|| missing_evidence(&read, model, args))?)
         .map_or((verdict, reason), |why| (ClaimVerdict::Unknown, why));
     if let Some(warning) = format_warning(format, verdict) {
         output::note(&format!("note: {}: {warning}", file.display()));

@@ -111,50 +111,6 @@ fn each_file_has_a_line_whatever_is_wrong_with_it() {
     assert_eq!(lines[2]["verdict"], "valid");
 }
 
-#[test]
-fn a_history_that_could_not_have_failed_is_unknown_and_a_weak_one_has_a_warning() {
-    let write = "{:process 0 :type :invoke :f :write :value 1}\n{:process 0 :type :ok :f :write :value 1}\n";
-    let cas =
-        "{:process 0 :type :invoke :f :cas :value [1 2]}\n{:process 0 :type :ok :f :cas :value [1 2]}\n";
-    let read = "{:process 1 :type :invoke :f :read}\n{:process 1 :type :ok :f :read :value 1}\n";
-    let failed = "{:process 1 :type :invoke :f :read}\n{:process 1 :type :fail :f :read}\n";
-    let add = "{:process 0 :type :invoke :f :add :value 1}\n{:process 0 :type :ok :f :add :value 1}\n";
-    let read_nil = read.replace(":value 1", ":value nil");
-    for (model, history, code, expected) in [
-        ("cas-register", write.to_owned() + failed, 3, "nothing was read"),
-        (
-            "cas-register",
-            write.to_owned() + cas,
-            0,
-            "warning: no read completed",
-        ),
-        (
-            "cas-register",
-            write.replace(":ok", ":fail") + &read_nil,
-            0,
-            "warning: no update was acknowledged",
-        ),
-        ("cas-register", write.to_owned() + read, 0, ""),
-        ("set", add.to_owned(), 3, "nothing was read"),
-        (
-            "set",
-            add.replace(":ok", ":info") + &read.replace(":value 1", ":value []"),
-            3,
-            "no element was acknowledged",
-        ),
-    ] {
-        let found = support::output_of(&["check", &format!("--model={model}"), "-"], &history);
-        let text = String::from_utf8_lossy(&found.stdout);
-        assert_eq!(found.status.code(), Some(code), "{text}");
-        assert!(text.contains(expected), "{text}");
-        assert_eq!(
-            text.contains("warning: "),
-            expected.contains("warning: "),
-            "{text}"
-        );
-    }
-}
-
 /// The exit code tells of a violation, and hides that another file was never judged.
 #[test]
 fn several_files_end_with_what_became_of_each() {

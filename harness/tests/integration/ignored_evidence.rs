@@ -3,7 +3,7 @@
 use crate::support::Workspace;
 
 /// Events, given as `process type f value`. The value may be followed by other fields.
-fn history(events: &str) -> Workspace {
+pub(crate) fn history(events: &str) -> Workspace {
     let line = |event: &str| {
         let [process, kind, f, value] = Vec::from_iter(event.trim().splitn(4, ' ')).try_into().unwrap();
         format!("{{:process {process} :type :{kind} :f :{f} :value {value}}}\n")
@@ -61,10 +61,20 @@ fn one_guarantee_does_not_pass_by_reversing_the_writes_of_a_process() {
 
 #[test]
 fn the_results_of_updates_must_be_possible() {
-    for (first, second, code) in [(3, 6, 0), (0, 3, 0), (3, 3, 3), (6, 6, 3)] {
+    for (first, second, code) in [(3, 6, 0), (0, 3, 0), (3, 3, 0), (6, 6, 3)] {
         let adds = format!("0 invoke add 3; 0 ok add {first}; 1 invoke add 3; 1 ok add {second}");
-        check("--model counter", &adds, code);
+        check(
+            "--model counter",
+            &format!("{adds}; 2 invoke read nil; 2 ok read 6"),
+            code,
+        );
     }
+    // Without a read, mere acknowledgements show nothing.
+    check(
+        "--model counter",
+        "0 invoke add 3; 0 ok add 3; 1 invoke add 3; 1 ok add 3",
+        3,
+    );
     for (second, code) in [(false, 0), (true, 3)] {
         let adds = format!("0 invoke add 3; 0 ok add true; 1 invoke add 3; 1 ok add {second}");
         check("--model set", &adds, code);

@@ -349,10 +349,11 @@ fn a_transfer_that_returns_false_is_rejected() {
 fn transactions_without_invocations_keep_the_order_of_their_process() {
     for (reader, code, without_times) in [(3, 1, 1), (4, 0, 3)] {
         let edn = format!(
-            "{{:process 3 :type :ok :value [[:w :k 8]]}}\n{{:process {reader} :type :ok :value [[:r :k nil]]}}\n"
+            "{{:process 3 :type :ok :value [[:w :k 8]]}}\n{{:process {reader} :type :ok :value [[:r :k nil]]}}\n\
+             {{:process 5 :type :ok :value [[:r :k 8]]}}\n"
         );
         assert_eq!(check(&[], &edn).0, Some(code));
-        let plume = format!("w(5,8,3,0)\nr(5,0,{reader},1)\n");
+        let plume = format!("w(5,8,3,0)\nr(5,0,{reader},1)\nr(5,8,5,2)\n");
         assert_eq!(
             check(&["--consistency", "linearizable"], &plume).0,
             Some(without_times)
@@ -367,7 +368,7 @@ fn a_real_time_level_is_unknown_if_the_format_has_no_times() {
         ("strong-snapshot-isolation", true),
         ("strong-session-serializable", false),
     ] {
-        let (exit, line) = check(&["--consistency", level], "w(5,8,3,0)\nr(5,0,4,1)\n");
+        let (exit, line) = check(&["--consistency", level], "w(5,8,3,0)\nr(5,0,4,1)\nr(5,8,4,2)\n");
         let is_reported = line["reason"].to_string().contains("records no real time");
         assert_eq!(
             (exit, is_reported),

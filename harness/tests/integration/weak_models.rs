@@ -54,6 +54,8 @@ fn a_delete_may_be_reordered_but_not_completed_as_a_write() {
         &[
             (0, "txn", "[[:delete :x] [:w :x 1]]", "[[:w :x 1] [:delete :x]]"),
             read,
+            (0, "txn", "[[:w :x 2]]", "[[:w :x 2]]"),
+            (0, "txn", "[[:r :x nil]]", "[[:r :x 2]]"),
         ],
         0,
     );

@@ -361,7 +361,7 @@ fn a_witness_that_chooses_a_weaker_model_is_found_out() {
 }
 
 #[test]
-fn a_line_that_was_cut_off_is_told_by_verify_too() {
+fn a_truncated_file_gets_no_witness_of_a_pass() {
     let folder = TempDir::new().unwrap();
     let witness = folder.path().join("w.json");
     let text = edn(&[
@@ -371,13 +371,12 @@ fn a_line_that_was_cut_off_is_told_by_verify_too() {
         ("ok", "read", "1"),
     ]) + "{:index 4 :ti";
     let history = save(&folder, "history.edn", &text);
-    let said = "the last line is truncated and was not checked";
-    assert_ends(&check(&["--witness"], &witness, &history), 0, &[said]);
-    assert_ends(&check(&["--verify"], &witness, &history), 0, &[said]);
-    let json = check(&["--verify", "--json"], &witness, &history);
-    let json: Value = serde_json::from_slice(&json.stdout).unwrap();
-    assert!(json["reason"].as_str().unwrap().ends_with(said), "{json}");
-    assert_eq!(json["warnings"].as_array().map(Vec::len), Some(1));
+    assert_ends(
+        &check(&["--witness"], &witness, &history),
+        3,
+        &["the file is truncated"],
+    );
+    assert!(!witness.exists());
 }
 
 /// Of other tools' registers many hold 0 at first.

@@ -156,6 +156,7 @@ fn a_bank_keeps_its_total() {
     let read = |answer: &'static str| (0, "read", "nil", "ok", answer);
     let ops = |last: &'static str| {
         [
+            (2, "transfer", "{:from 0 :to 0 :amount 1}", "ok", "nil"),
             read("{0 10 1 10}"),
             (1, "transfer", transfer, "info", "nil"),
             read(last),

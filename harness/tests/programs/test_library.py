@@ -82,6 +82,19 @@ def test_a_history_without_results_does_not_pass():
     assert recorder.check(Counter()).verdict == "unknown"
 
 
+def test_a_result_that_equals_its_argument_is_checked():
+    class Empty:
+        def initial(self):
+            return 0
+
+        def step(self, state, op):
+            return state, None
+
+    recorder = splitbrain.Recorder()
+    recorder.record("take", 3, lambda: 3)
+    assert recorder.check(Empty()).verdict == "invalid"
+
+
 def test_a_result_that_cannot_be_recorded_fails_the_check_too():
     recorder = splitbrain.Recorder()
     recorder.record("get", None, lambda: 0)

@@ -175,6 +175,7 @@ mod tests {
             process: ProcessId(at % 4),
             key: Key(at % 3),
             kind: OpKind::Read,
+            is_local: false,
             outcome,
             invoked_ns: at * 1_000,
             completed_ns: Some(at * 1_000 + latency_ns),

@@ -3,6 +3,7 @@
 
 mod transactions;
 
+use splitbrain_checker::around_difference;
 use splitbrain_checker::call::{Call, Datum};
 use splitbrain_checker::history::Outcome;
 
@@ -11,20 +12,13 @@ pub use transactions::describe_transaction;
 /// The maximum number of elements that are shown in full.
 const ELEMENTS_SHOWN: usize = 12;
 
-/// The number of characters that are shown at each end of a long value of any kind.
-const END_CHARS: usize = 40;
-
-/// A value of any kind, without its middle if it is long.
+/// A value of any kind. A long one is shortened around its difference from the `others`.
 #[must_use]
-pub fn value(value: &Datum) -> String {
-    let chars = Vec::from_iter(value.to_string().chars());
-    if chars.len() <= 3 * END_CHARS {
-        return String::from_iter(chars);
+pub fn value(value: &Datum, others: &[String]) -> String {
+    let short = around_difference(&value.to_string(), others);
+    if short == value.to_string() {
+        return short;
     }
-    let [first, last] = [&chars[..END_CHARS], &chars[chars.len() - END_CHARS..]].map(String::from_iter);
-    // Part of a number would look like another number.
-    let first = first.rsplit_once(' ').map_or(&*first, |(words, _)| words);
-    let last = last.split_once(' ').map_or(&*last, |(_, words)| words);
     let count = match value {
         Datum::Map(entries) => Some(entries.len()),
         _ => value.elements().map(|elements| elements.len()),
@@ -32,7 +26,7 @@ pub fn value(value: &Datum) -> String {
     let size = count.map_or_else(String::new, |count| {
         format!(" ({})", crate::plural(count as u64, "element"))
     });
-    format!("{first} … {last}{size}")
+    short + &size
 }
 
 /// A short description of an operation, which says whether it saw the effects of the `wanted` operations. Returns

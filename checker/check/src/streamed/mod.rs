@@ -2,20 +2,23 @@
 
 mod transactions;
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use splitbrain_checker::ClaimVerdict;
-use splitbrain_checker::call::Calls;
+use splitbrain_checker::call::{Call, Calls};
 use splitbrain_checker::codec::Content;
 use splitbrain_checker::consistency::Consistency;
+use splitbrain_checker::evidence::Missing;
+use splitbrain_checker::history::Outcome as OpOutcome;
 use splitbrain_checker::model::BuiltIn;
 use splitbrain_checker::model::stream::{Excerpt, Selection, StreamReport, Window};
 
-use crate::observations::{Evidence, Weakness};
 use crate::{
-    CheckOptions, Claim, EVENTUAL, Error, OWN_RULE, Outcome, Result, Selected, Workload, plural, rules,
+    CheckOptions, Claim, EVENTUAL, Error, OWN_RULE, Outcome, Result, Selected, Workload, evidence, plural,
+    rules,
 };
 
 /// All updates of a long run, and the reads of some read modes.
@@ -47,31 +50,54 @@ impl Streamed<'_> {
             None => self.by_windows(model, claim, options)?,
             Some(_) => None,
         };
-        outcome.ok_or(Error::NeedsCalls)
+        let mut outcome = outcome.ok_or(Error::NeedsCalls)?;
+        if outcome.verdict == ClaimVerdict::Valid {
+            let missing = self.missing(model, options)?;
+            outcome.require(|| missing);
+        }
+        Ok(outcome.with_inline_warnings())
+    }
+
+    /// The evidence that a valid history lacks. The first few calls usually have all of it.
+    fn missing(&self, model: BuiltIn, options: &CheckOptions) -> Result<Vec<Missing>> {
+        let mut unseen = BTreeSet::from_iter(self.selection.names());
+        let (mut examples, mut has_dependent_result) = (Vec::<Call>::new(), false);
+        self.selection.scan(|entry| {
+            let call = entry.outline();
+            if !examples
+                .iter()
+                .any(|it| (&it.f, it.outcome) == (&call.f, call.outcome))
+            {
+                examples.push(call.clone());
+                unseen.retain(|name| **name != call.f || call.outcome != OpOutcome::Ok);
+            }
+            has_dependent_result = has_dependent_result
+                || evidence::any_dependent([entry.into_call()], model, self.selection.initial(), options);
+            match has_dependent_result && unseen.is_empty() {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        })?;
+        // Only the whole history shows whether an indeterminate call took effect.
+        let needs_calls = Cell::new(false);
+        let missing = evidence::of_kinds(
+            &examples,
+            model.into(),
+            |_| needs_calls.replace(true),
+            || has_dependent_result,
+        );
+        (!needs_calls.get()).then_some(missing).ok_or(Error::NeedsCalls)
     }
 
     fn by_rule(&self, report: Option<StreamReport>, rule: &str) -> Result<Option<Outcome>> {
         let Some(found) = report else { return Ok(None) };
         let (shown, model) = (calls(&found.excerpt), self.workload.model);
-        let mut outcome = rules::of_excerpt(shown, found.calls, found.report, rule, model, true);
-        outcome.weaken(self.weakness()?);
+        let outcome = rules::of_excerpt(shown, found.calls, found.report, rule, model, true);
         Ok(Some(self.workload.locate(
             outcome,
             &shown.calls,
             &found.excerpt.positions,
         )))
-    }
-
-    /// Why a valid verdict would be weak evidence.
-    fn weakness(&self) -> Result<Option<Weakness>> {
-        let (mut evidence, model) = (Evidence::default(), self.workload.model);
-        self.selection.scan(|entry| {
-            evidence.add(entry.outline(), model);
-            evidence
-                .weakness(model)
-                .map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(()))
-        })?;
-        Ok(evidence.weakness(model))
     }
 
     /// Checks linearizability. `None` if only the whole history can decide it.
@@ -82,9 +108,7 @@ impl Streamed<'_> {
             Some(Err(window)) => window,
             Some(Ok(ops)) => {
                 let held = format!("held over {}", plural(ops as u64, "op"));
-                let mut held = Outcome::new(ops, ClaimVerdict::Valid, held);
-                held.weaken(self.weakness()?);
-                return Ok(Some(held.with_inline_warnings()));
+                return Ok(Some(Outcome::new(ops, ClaimVerdict::Valid, held)));
             }
         };
         // A check of the whole history prefers a permanent loss, and the name of an anomaly must not depend on the size

@@ -12,7 +12,7 @@ use super::lower::{
     BadCall, Named, Object, Part, may_have_happened, no_such, objects, ok_result, wrong_value,
 };
 use super::sequence::{EMPTY, Tree, UNREAD};
-use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call, value};
+use super::why::{Case, Change, QUESTIONS_MAX, Question, describe_call};
 use super::{Model, Shortcut, TimedOp};
 use crate::budget::{Budget, LimitExceeded};
 use crate::call::{Call, Calls, Datum};
@@ -270,7 +270,7 @@ impl Named for KeyValue {
             Op::Is(_) => Change::Nothing,
         };
         let result = case.call(case.culprit).answer.as_ref().unwrap_or(&Datum::Nil);
-        let saw = format!("{} got {}", case.who(case.culprit), value(result));
+        let saw = format!("{} got {}", case.who(case.culprit), case.value(result));
         let full_text = case.explain_question(&Question {
             saw: saw.clone(),
             made: "wrote that".to_owned(),

@@ -2,8 +2,8 @@
 //! under `echo`.
 
 use super::{Example, Findings, RuleInput, RuleReport, Source, Stop};
+use crate::call::contrasted;
 use crate::model::lower::{BadCall, no_such, ok_result};
-use crate::model::why::value;
 
 pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<RuleReport, Stop> {
     let mut findings = Findings::new(&["echoed"], &["changed"]);
@@ -23,13 +23,13 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
         }
         if call.argument.get("echo") == Some(echo) {
             findings.inconclusive(|| {
-                let (who, sent, result) = (&call.process, value(&call.argument), value(result));
+                let (who, [sent, result]) = (&call.process, contrasted([&call.argument, result]));
                 format!("process {who} sent {sent} and received {result}: only `echo` matches")
             });
             return Ok(());
         }
         findings.found("changed", || {
-            let (who, sent, echo) = (&call.process, value(&call.argument), value(echo));
+            let (who, [sent, echo]) = (&call.process, contrasted([&call.argument, echo]));
             Example::new([at], format!("process {who} sent {sent} but received {echo}"))
         });
         Ok(())

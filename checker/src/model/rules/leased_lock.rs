@@ -56,6 +56,7 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
         &["lost-update", "repeated-token", "token-went-back", "held-twice"],
     );
     let (calls, mut locks, mut entries) = (input.calls, Objects::<Lock>::default(), 0);
+    let mut has_result = false;
     calls.each(|at, call| {
         let floors = &mut locks.entry(&call.key).floors;
         if let Some(op) = op(at, call, floors.tokens.get(&call.process).copied())? {
@@ -75,6 +76,7 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
             lock.unwritten
                 .take_if(|(value, end_ns)| call.invoked_ns <= *end_ns && Some(*value) <= greatest);
         }
+        has_result |= call.outcome == Outcome::Ok && &*call.f != "write";
         entries -= lock.entries();
         let held = lock.last.get(&call.process).map(|(_, token)| *token);
         if &*call.f == "write" && call.outcome == Outcome::Info {
@@ -87,6 +89,11 @@ pub(in crate::model) fn check(input: &RuleInput<'_, impl Source>) -> Result<Rule
         entries += lock.entries();
         Ok(input.budget.spend(entries * BYTES_PER_ENTRY)?)
     })?;
+    if !has_result {
+        findings.inconclusive(|| {
+            "no lock was acquired and nothing was read; record each `acquire` and `read`".to_owned()
+        });
+    }
     for (key, lock) in &mut locks.list {
         lock.check_holders(calls, key.as_ref(), None, &mut findings);
         if let Some((value, _)) = lock.unwritten {

@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 pub use windows::Window;
 
@@ -120,6 +121,17 @@ impl<'a> Selection<'a> {
             excerpt: self.finish(shown, self.initial.clone()),
             calls,
         })
+    }
+
+    /// The names of the operations in the whole stream.
+    pub fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.stream.names.iter()
+    }
+
+    /// The initial value of its counters or accounts.
+    #[must_use]
+    pub fn initial(&self) -> Option<&Datum> {
+        self.initial.as_ref()
     }
 
     /// The calls at these positions, which must be increasing.

@@ -58,4 +58,4 @@ pub const INTERRUPTED: &str = "the run was interrupted";
 /// The gap of a run that was killed, or is still in progress.
 pub(super) const RUN_FINISHED: &str = "run-finished";
 /// The gap of a run whose history has lost operations.
-pub(super) const HISTORY_COMPLETE: &str = "history-complete";
+pub const HISTORY_COMPLETE: &str = "history-complete";

@@ -23,7 +23,7 @@ use crate::workload::{Model, Ops};
 
 /// Adds advice to an undecided claim that needs a search. A rule is undecided because evidence is missing.
 pub(super) fn advise_lower_rate(claim: &mut Claim, model: Model) {
-    if !model.has_rule() && claim.claim != EVENTUAL {
+    if !model.has_rule() && claim.claim != EVENTUAL && !claim.lacks_operations {
         claim.reason += "; lower --rate so that there is less to check";
     }
 }

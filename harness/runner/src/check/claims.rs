@@ -110,8 +110,9 @@ pub(super) fn check_claims_with(
     limits: &CheckOptions,
 ) -> Result<Checked> {
     let report = |modes: &[usize], finding, limits: &CheckOptions| {
-        let is_read =
-            |op: &&Operation| op.outcome == OpOutcome::Ok && op.is_read() && op.has_read_mode(modes);
+        let is_read = |op: &&Operation| {
+            op.outcome == OpOutcome::Ok && op.is_read() && !op.is_local && op.has_read_mode(modes)
+        };
         let reads = history.ops.iter().filter(is_read).count() as u64;
         report(
             plan,
@@ -195,6 +196,7 @@ fn report(
         anomaly: finding.anomaly.clone(),
         shape: finding.shape.clone(),
         rules: finding.rules.clone(),
+        lacks_operations: finding.lacks_evidence,
         shown_by: finding
             .counterexample
             .iter()

@@ -1,10 +1,11 @@
-//! Property tests: for every model, the verdict survives an export, and a renaming of keys, values and processes.
+//! Property tests: for every model, the verdict survives an export, and a renaming of keys, values and processes. A
+//! counterexample is invalid by itself.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use splitbrain_check::{CheckOptions, Claim, Host, Input, Registers, check};
+use splitbrain_check::{CheckOptions, Claim, Host, Input, Outcome, Registers, check};
 use splitbrain_checker::ClaimVerdict;
 use splitbrain_checker::codec::{Content, Format, Imported, read_bytes};
 use splitbrain_checker::consistency::Consistency;
@@ -137,6 +138,10 @@ fn read(text: &[u8], format: Format) -> Option<Imported> {
 
 /// `None` if the history is rejected.
 fn verdict(read: Option<Imported>, model: BuiltIn, consistency: Consistency) -> Option<ClaimVerdict> {
+    Some(outcome(read, model, consistency)?.verdict)
+}
+
+fn outcome(read: Option<Imported>, model: BuiltIn, consistency: Consistency) -> Option<Outcome> {
     let host = Host {
         available_memory: |limit| limit,
         quote: str::to_owned,
@@ -154,7 +159,7 @@ fn verdict(read: Option<Imported>, model: BuiltIn, consistency: Consistency) -> 
         &claim,
         &CheckOptions::new(Duration::from_secs(600), host),
     );
-    Some(checked.ok()?.verdict)
+    checked.ok()
 }
 
 fn assert_invariant(
@@ -233,5 +238,36 @@ fn the_verdict_of_every_consistency_model_survives_renaming_and_export() {
             verdicts.contains("Some(Invalid)"),
             "{consistency} was never violated"
         );
+    }
+}
+
+#[test]
+fn the_counterexample_of_every_model_is_invalid_by_itself() {
+    let models = BuiltIn::ALL
+        .iter()
+        .map(|model| (script(*model), *model, Consistency::Linearizable));
+    let weak =
+        Consistency::all().flat_map(|it| [REGISTER, VERSIONED].map(|script| (script, BuiltIn::Register, it)));
+    for (script, model, consistency) in models.chain(weak) {
+        let check = |text: &str| outcome(read(text.as_bytes(), Format::JepsenEdn), model, consistency);
+        for seed in 0..4 * SEEDS {
+            let text = named(&mutated(script, seed), |_, number| number.to_string());
+            let Some(found) = check(&text).and_then(|outcome| outcome.counterexample) else {
+                continue;
+            };
+            let is_shown = |line: &u64| found.ops.iter().any(|op| op.index == line / 2);
+            let lines = (0..).zip(text.split_inclusive('\n'));
+            let part = String::from_iter(lines.filter(|(at, _)| is_shown(at)).map(|(_, line)| line));
+            let verdict = check(&part).map(|outcome| outcome.verdict);
+            // Without a read, nothing shows that the values include versions.
+            if script == VERSIONED && !part.contains(":read") {
+                continue;
+            }
+            assert_eq!(
+                verdict,
+                Some(ClaimVerdict::Invalid),
+                "{model}, {consistency}:\n{part}of\n{text}"
+            );
+        }
     }
 }

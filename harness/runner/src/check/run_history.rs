@@ -314,6 +314,7 @@ pub(super) fn operation(call: &Call, (read_mode, node): Place, ops: &Ops) -> Ope
             .and_then(|key| u64::try_from(key).ok())
             .unwrap_or(0)),
         kind: ops.effect_of(call).into(),
+        is_local: ops.model.built_in().is_some_and(|model| model.is_local(call)),
         outcome: call.outcome,
         invoked_ns: call.invoked_ns,
         completed_ns: call.completed_ns,

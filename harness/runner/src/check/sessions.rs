@@ -65,6 +65,7 @@ mod tests {
             process: ProcessId(process),
             key: Key(0),
             kind: OpKind::Read,
+            is_local: false,
             outcome: Outcome::Ok,
             invoked_ns: 0,
             completed_ns: Some(1),

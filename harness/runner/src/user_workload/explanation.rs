@@ -2,24 +2,25 @@
 
 use serde_json::Value;
 use splitbrain_check::custom::describe_briefly;
+use splitbrain_checker::around_difference;
 use splitbrain_checker::codec::json_value;
 use splitbrain_checker::model::Stuck;
 use splitbrain_checker::model::window::{self, Requests};
+use splitbrain_drivers::secrets::redact;
 
 use super::search::Search;
-use crate::output::shortened;
 use crate::workload::checker::Violation;
 
 impl Requests for Search<'_> {
     type Output = Value;
 
     fn expected(&self, state: &u32, op: &u32) -> Vec<Value> {
-        let mut results = Vec::from_iter(
-            self.outcomes(*state, *op)
-                .into_iter()
-                .map(|(_, result, _)| result),
-        );
-        results.dedup();
+        let mut results = Vec::new();
+        for (_, result, _) in self.outcomes(*state, *op).unwrap_or_default() {
+            if !results.contains(&result) {
+                results.push(result);
+            }
+        }
         results
     }
 
@@ -32,26 +33,29 @@ impl Requests for Search<'_> {
 impl Search<'_> {
     pub(super) fn explain(&self, stuck: &Stuck<u32>) -> Violation {
         let (culprit, call) = self.calls[stuck.culprit as usize];
+        let window =
+            (stuck.dead.first()).and_then(|dead| window::find(self, &self.ops, dead, stuck.culprit, &[]));
+        let results = window
+            .iter()
+            .flat_map(|it| self.expected(&it.last, &self.ops[stuck.culprit as usize].op));
+        let results = Vec::from_iter(results.map(|result| masked(&in_history_notation(&result))));
         let mut reason = format!(
             "no linearization explains process {}'s {}",
             call.process,
-            describe_briefly(call)
+            describe_briefly(call, &results)
         );
-        let window = stuck
-            .dead
-            .first()
-            .and_then(|dead| window::find(self, &self.ops, dead, stuck.culprit));
         if let Some(window) = &window {
-            let [first, last] = [window.first, window.last].map(|state| shortened(&self.display(state)));
-            let results = self.expected(&window.last, &self.ops[stuck.culprit as usize].op);
-            let results = shortened(&Vec::from_iter(results.iter().map(in_history_notation)).join(" or "));
-            reason += ". ";
-            reason += &window.describe(
-                [&first, &last],
-                Some(&*results).filter(|it| !it.is_empty()),
-                &call.f,
-            );
+            let states = [window.first, window.last].map(|state| masked(&self.display(state)));
+            let [first, last] = states.each_ref().map(|state| around_difference(state, &states));
+            let observed = call.answer.as_ref().map(ToString::to_string);
+            let short = Vec::from_iter(results.iter().map(|it| around_difference(it, &observed)));
+            let expected = match short.is_empty() {
+                true => format!("`{}` is impossible", call.f),
+                false => format!("the result is {}", window::alternatives(&short)),
+            };
+            reason = format!("{reason}. {}", window.describe([&first, &last], &expected));
         }
+        self.expected.replace(results);
         let shown = window.as_ref().map_or(&stuck.ops, |window| &window.ops);
         Violation {
             kind: "nonlinearizable",
@@ -63,6 +67,11 @@ impl Search<'_> {
                 .collect(),
         }
     }
+}
+
+/// A secret cannot be recognized once it is shortened.
+fn masked(text: &str) -> String {
+    redact(text).to_string()
 }
 
 /// A result as the operations of a counterexample show theirs.

@@ -1,6 +1,6 @@
 //! The operations of a workload's program.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -31,8 +31,7 @@ pub(super) struct Generator {
     /// After an error, no more operations are generated.
     process: Result<Process, String>,
     seed: u64,
-    /// The name of each operation, and whether one has succeeded.
-    names: BTreeMap<&'static str, bool>,
+    names: BTreeSet<&'static str>,
     /// The result of each client's last operation, if that succeeded.
     results: HashMap<Thread, Value>,
     final_ops: Option<Vec<Generated>>,
@@ -54,7 +53,7 @@ impl Generator {
         Self {
             process,
             seed,
-            names: BTreeMap::new(),
+            names: BTreeSet::new(),
             results: HashMap::new(),
             final_ops: None,
             completed: HashMap::new(),
@@ -111,9 +110,9 @@ impl Generator {
         }
         let f = self
             .names
-            .get_key_value(&*f)
-            .map_or_else(|| &*f.clone().leak(), |(name, _)| *name);
-        self.names.entry(f).or_default();
+            .get(&*f)
+            .map_or_else(|| &*f.clone().leak(), |name| *name);
+        self.names.insert(f);
         let request = [
             ("type", "invoke".into()),
             ("f", f.into()),
@@ -160,12 +159,11 @@ impl OpGenerator for Generator {
         self.process.as_ref().err().cloned()
     }
 
-    fn complete(&mut self, thread: Thread, op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
+    fn complete(&mut self, thread: Thread, _op: &Op, answer: &Map<String, Value>) -> Result<Value, String> {
         let result = answer
             .get("value")
             .filter(|_| answer.get("type").is_some_and(|kind| kind == "invoke_ok"));
         let result = result.ok_or("invoke_ok with `value`")?;
-        self.names.insert(op.f, true);
         self.results.insert(thread, result.clone());
         self.completed.entry(thread).and_modify(|count| *count += 1);
         Ok(masked_data(result.clone()))
@@ -191,11 +189,5 @@ impl OpGenerator for Generator {
         if let Some(finals) = self.finals {
             finals.progress().is_pending = false;
         }
-    }
-
-    /// A client that cannot perform one kind of operation would otherwise pass on the others.
-    fn unread(&self) -> Option<String> {
-        let (name, _) = self.names.iter().find(|(_, has_succeeded)| !**has_succeeded)?;
-        Some(format!("no `{name}` operation succeeded"))
     }
 }

@@ -16,10 +16,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
+use splitbrain_check::custom::Details;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::BadCall;
-use splitbrain_reports::results::ViolatedRule;
 use splitbrain_systems::{Task, python_workload};
 
 use self::finals::Finals;
@@ -236,16 +236,20 @@ impl Checker for Program {
     }
 
     fn check(&self, calls: &[Call], limits: &Options) -> std::result::Result<Verdict, BadCall> {
-        Ok(self.check_rules(calls, limits)?.0)
+        Ok(self.check_in_detail(calls, limits)?.0)
     }
 
-    fn check_rules(
+    fn check_in_detail(
         &self,
         calls: &[Call],
         limits: &Options,
-    ) -> std::result::Result<(Verdict, Vec<ViolatedRule>), BadCall> {
+    ) -> std::result::Result<(Verdict, Details), BadCall> {
         let finals = self.finals.progress().clone();
         let checked = self.with_session(|session| session.check(calls, &finals, limits))?;
-        Ok(checked.unwrap_or_else(|| (Verdict::Unknown(NOT_STARTED.to_owned()), Vec::new())))
+        Ok(checked.unwrap_or_else(|| (Verdict::Unknown(NOT_STARTED.to_owned()), Details::default())))
+    }
+
+    fn has_dependent_result(&self, calls: &[Call], limits: &Options) -> bool {
+        self.with_session(|session| session.has_dependent_result(calls, limits)) == Ok(Some(true))
     }
 }

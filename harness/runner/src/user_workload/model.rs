@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use serde::Deserialize;
+use splitbrain_check::custom::Details;
 use splitbrain_checker::call::Call;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
@@ -52,6 +53,8 @@ pub(super) struct Session {
     transitions: Transitions,
     /// Whether a request timed out, so that the program must be started again.
     is_interrupted: bool,
+    /// The results that the culprit of the model's last violation could have had.
+    expected: Vec<String>,
 }
 
 /// An error of the model that concerns no particular call.
@@ -82,6 +85,7 @@ impl Session {
             process: Process::start(&seeded).map_err(model_error)?,
             transitions: Transitions::default(),
             is_interrupted: false,
+            expected: Vec::new(),
         })
     }
 
@@ -96,7 +100,7 @@ impl Session {
         calls: &[Call],
         finals: &Progress,
         limits: &Options,
-    ) -> Result<(Verdict, Vec<ViolatedRule>), BadCall> {
+    ) -> Result<(Verdict, Details), BadCall> {
         let deadline = deadline(limits);
         let description = self.process.description.clone();
         let mut checked: Vec<Checked> = match rules::check(self.running()?, calls, finals, deadline) {
@@ -145,8 +149,36 @@ impl Session {
         });
         Ok((
             verdicts.into_iter().min_by_key(rank).unwrap_or(Verdict::Valid),
-            rules.collect(),
+            Details {
+                rules: rules.collect(),
+                expected: std::mem::take(&mut self.expected),
+            },
         ))
+    }
+
+    /// Whether a result of a valid history depends on an update. Rules have no states, so it is not required of a program with any.
+    pub(super) fn has_dependent_result(&mut self, calls: &[Call], limits: &Options) -> Result<bool, BadCall> {
+        let description = &self.running()?.description;
+        if description.responds_to_check() || description.has_eventually {
+            return Ok(true);
+        }
+        self.transitions.begin(calls, &self.process.description);
+        let possible =
+            Vec::from_iter((0..calls.len() as u32).filter(|at| calls[*at as usize].outcome != Outcome::Fail));
+        for _ in 0..=RESTARTS_MAX {
+            let search = Search::new(
+                &mut self.process,
+                &mut self.transitions,
+                calls,
+                &possible,
+                deadline(limits),
+            );
+            match search.and_then(|search| search.has_dependent_result(possible.len() < calls.len())) {
+                Err(Stop::Restart(cause)) => self.transitions.restart(cause),
+                found => return found.or_else(|stop| self.undecided(stop).map(|_| false)),
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a rule that must eventually hold does not hold yet.
@@ -206,14 +238,14 @@ impl Session {
         deadline: Option<Instant>,
     ) -> Result<Verdict, Stop> {
         let mut result = Ok(Verdict::Valid);
-        self.transitions.begin(calls, &self.process.description.reads);
+        self.transitions.begin(calls, &self.process.description);
         let assumed = self.transitions.without_result.clone();
         for part in self.partition(calls, deadline)? {
             if self.transitions.bytes > RETAINED_BYTES_MAX {
                 let with_result = std::mem::take(&mut self.transitions.with_result);
                 *self = Self::start(&self.launch).map_err(Stop::Error)?;
                 self.transitions.with_result = with_result;
-                self.transitions.begin(calls, &self.process.description.reads);
+                self.transitions.begin(calls, &self.process.description);
             }
             match self.search(calls, &part, limits, deadline) {
                 Ok(Verdict::Valid) => {}
@@ -247,9 +279,9 @@ impl Session {
     ) -> Result<Verdict, Stop> {
         let mut restarts = 0;
         loop {
-            let search = Search::new(&mut self.process, &mut self.transitions, calls, part, deadline)?;
+            let mut search = Search::new(&mut self.process, &mut self.transitions, calls, part, deadline)?;
             let (result, is_interrupted) = search.run(limits);
-            self.is_interrupted = is_interrupted;
+            (self.is_interrupted, self.expected) = (is_interrupted, search.expected.take());
             match result {
                 Err(Stop::Restart(cause)) if restarts < RESTARTS_MAX => self.transitions.restart(cause),
                 result => return result,

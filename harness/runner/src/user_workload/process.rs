@@ -55,6 +55,8 @@ pub(super) struct Description {
     pub(super) runnable: bool,
     pub(super) has_final: bool,
     pub(super) stepwise_final: bool,
+    /// Whether a completion that repeats its argument is a result too, unlike in Jepsen's histories.
+    pub(super) exact_results: bool,
 }
 
 impl Description {

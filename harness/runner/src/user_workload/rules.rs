@@ -95,8 +95,13 @@ pub(super) fn end_ns(call: &Call) -> u64 {
 
 /// The last of these operations in words.
 pub(super) fn quoted(calls: &[&Call]) -> Vec<String> {
-    let described =
-        |call: &&Call| output::shortened(&format!("process {}: {}", call.process, describe_briefly(call)));
+    let described = |call: &&Call| {
+        output::shortened(&format!(
+            "process {}: {}",
+            call.process,
+            describe_briefly(call, &[])
+        ))
+    };
     calls[calls.len().saturating_sub(RULE_OPERATIONS_MAX)..]
         .iter()
         .map(described)

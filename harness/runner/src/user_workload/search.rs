@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::Value;
 use splitbrain_checker::call::Call;
+use splitbrain_checker::evidence::has_dependent_result;
 use splitbrain_checker::history::Outcome;
 use splitbrain_checker::linearizable::Options;
 use splitbrain_checker::model::{BadCall, Model, ModelVerdict, TimedOp, check_model};
@@ -15,7 +16,7 @@ use splitbrain_clock::real;
 
 use super::json::{self, Op};
 use super::model::Stop;
-use super::process::{NoResponse, Process};
+use super::process::{Description, NoResponse, Process};
 use crate::workload::checker::{Verdict, describe};
 
 /// What a state or a transition costs in both processes, besides its text.
@@ -86,11 +87,11 @@ impl Transitions {
         };
     }
 
-    /// Prepares for a history, whose read-only operations are `reads`.
-    pub(super) fn begin(&mut self, calls: &[Call], reads: &BTreeSet<String>) {
-        let updates = calls
-            .iter()
-            .filter(|call| call.outcome == Outcome::Ok && !super::is_read(reads, &call.f));
+    /// Prepares for a history.
+    pub(super) fn begin(&mut self, calls: &[Call], model: &Description) {
+        let updates = calls.iter().filter(|call| {
+            !model.exact_results && call.outcome == Outcome::Ok && !super::is_read(&model.reads, &call.f)
+        });
         let (repeating, others): (Vec<&Call>, Vec<&Call>) =
             updates.partition(|call| call.answer.as_ref() == Some(&call.argument));
         let mut names = BTreeSet::from_iter(repeating.iter().map(|call| Arc::clone(&call.f)));
@@ -118,6 +119,11 @@ pub(super) struct Search<'a> {
     bytes_max: usize,
     /// Once it is set, no step is possible, which ends the search.
     stop: RefCell<Option<Stop>>,
+    /// Whether it visits states that no order of the history may reach. A model need not handle those, so an error means that the
+    /// step is impossible.
+    is_lenient: bool,
+    /// The results that the culprit of a violation could have had.
+    pub(super) expected: RefCell<Vec<String>>,
 }
 
 impl<'a> Search<'a> {
@@ -163,11 +169,24 @@ impl<'a> Search<'a> {
             deadline,
             bytes_max: usize::MAX,
             stop: RefCell::new(None),
+            is_lenient: false,
+            expected: RefCell::default(),
         })
     }
 
+    /// Whether a result of the calls depends on an update. Some others may have failed.
+    pub(super) fn has_dependent_result(mut self, has_failures: bool) -> Result<bool, Stop> {
+        self.is_lenient = true;
+        let request = |at: usize| {
+            let call = self.calls[at].1;
+            (&call.f, &call.key, &call.argument)
+        };
+        let found = has_dependent_result(&self, &self.ops, request, has_failures);
+        self.stop.take().map_or(Ok(found), Err)
+    }
+
     /// Returns the result, and whether the program was interrupted.
-    pub(super) fn run(mut self, limits: &Options) -> (Result<Verdict, Stop>, bool) {
+    pub(super) fn run(&mut self, limits: &Options) -> (Result<Verdict, Stop>, bool) {
         self.bytes_max = limits.memory_limit_bytes;
         let limits = Options {
             time_limit: self
@@ -177,7 +196,7 @@ impl<'a> Search<'a> {
             shrink_time_limit: Duration::ZERO,
             ..limits.clone()
         };
-        let verdict = check_model(&self, &self.ops, &limits);
+        let verdict = check_model(&*self, &self.ops, &limits);
         let result = match verdict {
             _ if self.stop.get_mut().is_some() => Err(Stop::Limit),
             ModelVerdict::Unknown(_) => Err(Stop::Limit),
@@ -191,14 +210,13 @@ impl<'a> Search<'a> {
             ModelVerdict::NotLinearizable(mut stuck) => {
                 let earliest = Instant::now() + real(EXPLANATION_TIME);
                 (self.deadline, self.bytes_max) = (self.deadline.map(|it| it.max(earliest)), usize::MAX);
+                self.is_lenient = true;
                 let mut found = self.explain(&stuck);
                 if self.stop.get_mut().is_some() {
                     // The explanation rests on transitions that the program did not provide.
                     stuck.dead.clear();
                     found = self.explain(&stuck);
                 }
-                // The explanation also visits states that no order of the history reaches.
-                self.stop.get_mut().take_if(|stop| matches!(stop, Stop::Error(_)));
                 if self.stop.get_mut().is_none() {
                     *self.stop.get_mut() = self.check_omitted_reads().err();
                 }
@@ -284,16 +302,18 @@ impl<'a> Search<'a> {
         serde_json::from_str(&text).unwrap_or_else(|_| text.to_string())
     }
 
-    /// The possible outcomes of an operation. There are none once the search has stopped.
-    pub(super) fn outcomes(&self, state: u32, op: u32) -> Vec<Successor> {
+    /// The possible outcomes of an operation. `None` after an error, or once the search has stopped.
+    pub(super) fn outcomes(&self, state: u32, op: u32) -> Option<Vec<Successor>> {
         let mut stop = self.stop.borrow_mut();
         if stop.is_some() {
-            return Vec::new();
+            return None;
         }
         self.request_step(state, op)
             .and_then(|successors| self.check_read(state, op, &successors).map(|()| successors))
-            .map_err(|why| *stop = Some(why))
-            .unwrap_or_default()
+            .map_err(|why| {
+                *stop = Some(why).filter(|why| !(self.is_lenient && matches!(why, Stop::Error(_))))
+            })
+            .ok()
     }
 
     fn request_step(&self, state: u32, number: u32) -> Result<Vec<Successor>, Stop> {
@@ -367,19 +387,17 @@ impl Model for Search<'_> {
         if let Some(successors) = self.program.borrow().1.successors.get(&(*state, *number)) {
             return successors.clone();
         }
-        let outcomes = self.outcomes(*state, *number).into_iter();
+        let Some(outcomes) = self.outcomes(*state, *number) else {
+            return Vec::new();
+        };
         let mut successors: Vec<u32> = outcomes
+            .into_iter()
             .filter_map(|(state, _, is_observed)| is_observed.then_some(state))
             .collect();
         successors.sort_unstable();
         successors.dedup();
-        if self.stop.borrow().is_none() {
-            self.program
-                .borrow_mut()
-                .1
-                .successors
-                .insert((*state, *number), successors.clone());
-        }
+        let (_, known) = &mut *self.program.borrow_mut();
+        known.successors.insert((*state, *number), successors.clone());
         successors
     }
 

@@ -82,7 +82,7 @@ fn the_installed_wheel_checks_a_recorded_history() {
         venv/bin/pip install --quiet pytest ./splitbrain-1.0-*.whl
         cp "$REPOSITORY/harness/tests/programs/test_library.py" .
         venv/bin/pytest test_library.py"#;
-    assert_contains(&shell(&workspace, script), &["10 passed"]);
+    assert_contains(&shell(&workspace, script), &["11 passed"]);
 }
 
 #[test]

@@ -56,7 +56,6 @@ struct Rows {
     /// The keys and values of the acknowledged rows in those ranges.
     rows: Vec<(i64, i64)>,
     last_key: i64,
-    has_read_back: bool,
 }
 
 impl Rows {
@@ -68,7 +67,6 @@ impl Rows {
             next_range: mix.keys as i64,
             rows: Vec::new(),
             last_key: 0,
-            has_read_back: false,
         }
     }
 
@@ -146,21 +144,11 @@ impl OpGenerator for Rows {
             all_fit,
         )?;
         for step in items(steps) {
-            match step[1].as_i64() {
-                Some(key) => self.acknowledge(key, step[2].as_i64()),
-                None => {
-                    self.has_read_back |= items(&step[2])
-                        .iter()
-                        .any(|row| requested.iter().all(|own| own[2] != row[1]));
-                }
+            if let Some(key) = step[1].as_i64() {
+                self.acknowledge(key, step[2].as_i64());
             }
         }
         Ok(as_recorded(steps))
-    }
-
-    fn unread(&self) -> Option<String> {
-        (self.last_key > 0 && !self.has_read_back)
-            .then(|| "no transaction selected a row that another one wrote".to_owned())
     }
 
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {

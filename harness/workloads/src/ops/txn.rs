@@ -81,8 +81,6 @@ pub(super) struct Transactions {
     acknowledged: u64,
     /// The number of transactions after which all keys are replaced.
     part_txns: u64,
-    /// Whether a transaction has read what another one wrote.
-    has_read_back: bool,
 }
 
 impl Transactions {
@@ -99,7 +97,6 @@ impl Transactions {
             next_value: 0,
             acknowledged: 0,
             part_txns: u64::MAX,
-            has_read_back: false,
             mix: mix.clone(),
         }
     }
@@ -200,11 +197,6 @@ impl OpGenerator for Transactions {
                 step[2] = Value::Null;
             }
         }
-        // Values are unique, so one that this transaction does not write comes from another.
-        let is_of_another = |value: &Value| value.is_i64() && requested.iter().all(|step| step[2] != *value);
-        let mut values = steps.as_array().into_iter().flatten().map(|step| &step[2]);
-        self.has_read_back =
-            self.has_read_back || values.any(|value| is_of_another(value) || is_of_another(&value[0]));
         if self.counts_acknowledged {
             self.count_writes(&steps);
         }
@@ -217,11 +209,6 @@ impl OpGenerator for Transactions {
             let writes = self.mix.ops_per_key.saturating_mul(self.live.len() as u64);
             self.part_txns = writes.saturating_mul(PART_TXNS_PER_WRITE).max(PART_TXNS_MIN);
         }
-    }
-
-    fn unread(&self) -> Option<String> {
-        let is_missing = self.next_value > 0 && !self.has_read_back;
-        is_missing.then(|| "no transaction read a value that another one wrote".to_owned())
     }
 
     fn last(&mut self, _thread: Thread, before: Option<&Value>) -> Option<Op> {

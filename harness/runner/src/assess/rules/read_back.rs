@@ -1,6 +1,7 @@
-//! Reads must return data that was written.
+//! Reads must return data that was written. The check of a claim requires that of a history of calls. Registers are checked in
+//! parts, so it is required here of each read mode. A workload may also require that its final reads return all of its data.
 
-use splitbrain_check::Operation;
+use splitbrain_check::{Operation, evidence};
 use splitbrain_checker::history::{self};
 use splitbrain_reports::results::Condition;
 
@@ -30,7 +31,8 @@ fn evaluate(run: &Recording) -> Option<Condition> {
     let problems: Vec<String> = match run.plan.ops() {
         Some(_) => reads.unread.clone().into_iter().collect(),
         None => {
-            let values = ok().filter(|op| op.is_read() && op.observed().flatten().is_some());
+            let values = ok()
+                .filter(|op| op.is_read() && op.to_register().is_some_and(|op| evidence::is_dependent(&op)));
             let mode = |op: &Operation| op.read_mode.map(|mode| usize::from(mode.0));
             let mut has_read = vec![false; run.plan.read_modes.len()];
             values.filter_map(mode).for_each(|mode| has_read[mode] = true);

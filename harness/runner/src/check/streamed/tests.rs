@@ -295,7 +295,11 @@ fn compare(workload: &str, claims: &[&str], count: u64) -> Coverage {
                 Err(splitbrain_check::Error::NeedsCalls) => None,
                 found => Some(found.expect(&case)),
             };
-            coverage.loaded += u64::from(found.is_none());
+            // Only the whole history shows whether a kind of operation took effect although it never succeeded.
+            let calls = &whole.calls().unwrap().calls;
+            let has_succeeded = |f| calls.iter().any(|it| it.f == f && it.outcome == OpOutcome::Ok);
+            coverage.loaded +=
+                u64::from(found.is_none() && calls.iter().all(|it| has_succeeded(it.f.clone())));
             let found = found.unwrap_or_else(|| streamed.check(claim, modes, &limits).unwrap());
             assert_eq!(found.verdict, expected.verdict, "{case}: {found:?} {expected:?}");
             assert_refers_to(&whole, &found, &case);

@@ -1,5 +1,7 @@
 //! The library as a test uses it.
 
+mod counterexamples;
+
 use std::collections::BTreeMap;
 use std::hash::Hash;
 use std::panic::catch_unwind;
@@ -79,7 +81,7 @@ fn a_failed_assertion_prints_the_counterexample() {
     let report = recorder.check(Map::default());
     let text = message(catch_unwind(|| report.assert_valid()).unwrap_err());
     let reason = "not linearizable: no linearization explains Put(\"a\", 1) -> None. The model's initial state is Map({}). \
-        The operations shown lead to Map({\"a\": 1}), in which the result is Some(1)\n";
+        The operations shown lead to Map({\"a\": 1}), in which `apply` returns Some(1)\n";
     assert!(text.starts_with(reason) && text.contains("\n✗ "), "{text}");
 }
 
@@ -91,6 +93,8 @@ fn a_dropped_operation_may_take_effect_and_a_failed_one_may_not() {
         (true, Some(1), Verdict::Invalid),
     ] {
         let recorder = Recorder::new();
+        recorder.record(Op::Put("b", 2), || None);
+        recorder.record(Op::Get("b"), || Some(2));
         let put = recorder.begin(Op::Put("a", 1));
         if has_failed {
             put.fail();
@@ -110,6 +114,37 @@ fn a_history_without_results_does_not_pass() {
     let report = recorder.check(Map::default());
     assert_eq!(report.verdict(), Verdict::Unknown);
     assert!(catch_unwind(|| report.assert_valid()).is_err());
+}
+
+#[test]
+fn each_variant_must_take_effect_and_a_result_must_depend_on_an_update() {
+    let check = |record: fn(&Recorder<Op, Option<u32>>)| {
+        let recorder = Recorder::new();
+        record(&recorder);
+        recorder.check(Map::default()).to_string()
+    };
+    let failed_reads = check(|recorder| {
+        recorder.record(Op::Put("a", 1), || None);
+        recorder.record(Op::Put("a", 2), || Some(1));
+        recorder.begin(Op::Get("a")).fail();
+    });
+    assert!(
+        failed_reads.starts_with("unknown: no operation such as Get(\"a\") succeeded"),
+        "{failed_reads}"
+    );
+    let unread = check(|recorder| {
+        recorder.record(Op::Put("a", 1), || None);
+        recorder.record(Op::Get("b"), || None);
+    });
+    assert!(
+        unread.starts_with("unknown: no result depends on an update"),
+        "{unread}"
+    );
+    let seen = check(|recorder| {
+        drop(recorder.begin(Op::Put("a", 1)));
+        recorder.record(Op::Get("a"), || Some(1));
+    });
+    assert!(seen.starts_with("linearizable"), "{seen}");
 }
 
 #[test]
@@ -251,7 +286,7 @@ fn a_counterexample_has_the_update_whose_value_was_returned() {
     }
     let text = recorder.check(Queue::default()).to_string();
     assert!(
-        text.contains("lead to Queue([0, 1]), in which the result is Some(0). One operation among them"),
+        text.contains("lead to Queue([0, 1]), in which `apply` returns Some(0). One operation among them"),
         "{text}"
     );
 }
@@ -279,7 +314,8 @@ fn the_counterexample_of_a_long_operation_is_where_it_was_last_possible() {
 #[test]
 fn a_history_with_an_operation_that_panicked_does_not_pass() {
     let recorder = Recorder::new();
-    recorder.record(None, || None);
+    recorder.record(Some(0), || None);
+    recorder.record(None, || Some(0));
     drop(recorder.begin(Some(1)));
     recorder.check(Queue::default()).assert_valid();
     catch_unwind(|| recorder.record(Some(2), || panic!("a bug in the queue"))).unwrap_err();
