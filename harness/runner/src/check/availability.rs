@@ -34,7 +34,10 @@ impl Served {
         let is_ok = |op: &&Operation| {
             op.outcome == Outcome::Ok || (op.kind == OpKind::Cas && mismatches.contains(&op.error))
         };
-        let ops = history.ops.iter().filter(|op| op.invoked_ns <= load_end_ns);
+        let ops = history
+            .ops
+            .iter()
+            .filter(|op| !op.is_local && op.invoked_ns <= load_end_ns);
         self.ok += ops.clone().filter(is_ok).count();
         let is_blocked = |op: &&Operation| {
             let waited = op.invoked_ns + BLOCKED_NS..=op.end_ns();

@@ -35,7 +35,7 @@ pub struct Tally {
     pub fail: u64,
     /// Ended `info`.
     pub info: u64,
-    /// When the first ok op was recorded.
+    /// When the first successful response of the system was recorded.
     pub first_ok_ns: Option<u64>,
 }
 
@@ -179,7 +179,9 @@ impl Pen {
             None => tally.invoked += 1,
             Some(Outcome::Ok) => {
                 tally.ok += 1;
-                tally.first_ok_ns.get_or_insert(time_ns);
+                if !event.op.is_local() {
+                    tally.first_ok_ns.get_or_insert(time_ns);
+                }
             }
             Some(Outcome::Fail) => tally.fail += 1,
             Some(Outcome::Info) => tally.info += 1,

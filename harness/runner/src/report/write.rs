@@ -20,8 +20,9 @@ use crate::store::RunDirectory;
 /// Adds the ops of a history, or of a part of one, with the rate over the time of load, which ended then. What was asked later, when
 /// every key is read at every node, has no part in the rate.
 pub fn count_ops(counts: &mut OpCounts, history: &Operations, load_seconds: f64, load_end_ns: u64) {
-    counts.total += history.ops.len() as u64;
-    for op in &history.ops {
+    let requests = || history.ops.iter().filter(|op| !op.is_local);
+    for op in requests() {
+        counts.total += 1;
         match op.outcome {
             Outcome::Ok => count_ok(counts, op),
             Outcome::Fail => counts.fail += 1,
@@ -30,7 +31,7 @@ pub fn count_ops(counts: &mut OpCounts, history: &Operations, load_seconds: f64,
     }
     if load_seconds > 0.0 {
         let of_load = |op: &&Operation| op.outcome == Outcome::Ok && op.invoked_ns <= load_end_ns;
-        counts.ok_per_second += history.ops.iter().filter(of_load).count() as f64 / load_seconds;
+        counts.ok_per_second += requests().filter(of_load).count() as f64 / load_seconds;
     }
 }
 

@@ -46,7 +46,7 @@ fn ops_in<'a>(history: &'a Operations, period: &'a Range<u64>) -> impl Iterator<
     let is_in = |op: &&Operation| {
         period.contains(&op.invoked_ns) && (op.outcome != history::Outcome::Ok || op.end_ns() < period.end)
     };
-    history.ops.iter().filter(is_in)
+    history.ops.iter().filter(|op| !op.is_local).filter(is_in)
 }
 
 fn served(run: &Recording, name: &str, when: &str, period: &Range<u64>) -> Condition {
