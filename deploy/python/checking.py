@@ -110,7 +110,7 @@ def _serve(relays: socket.socket, model: object) -> bool:
 
 
 class _RecordedModel(_host.Model):
-    def describe(self) -> _host.Message:
+    def describe(self) -> dict[str, object]:
         # A recorder stores what each operation returned, even if that is its argument.
         return {**super().describe(), "exact_results": True}
 
