@@ -27,6 +27,9 @@ impl Outcome {
     }
 }
 
+/// The error code of a cas that found another value.
+const PRECONDITION_FAILED: u16 = 22;
+
 fn named(kind: &str) -> String {
     format!("`{kind}` operation")
 }
@@ -43,9 +46,10 @@ pub fn is_dependent(op: &Op) -> bool {
 pub fn of_registers(history: &History, options: &CheckOptions) -> Vec<Missing> {
     let kinds = history.ops.iter().map(|op| {
         let kind = OpKind::from(op.action);
+        let has_compared = op.observed.is_some() || op.error == Some(PRECONDITION_FAILED);
         (
             kind,
-            op.outcome == OpOutcome::Ok || (kind, op.outcome) == (OpKind::Cas, OpOutcome::Fail),
+            op.outcome == OpOutcome::Ok || kind == OpKind::Cas && has_compared,
         )
     });
     let holds = |history: &History| {
@@ -126,7 +130,7 @@ pub(crate) fn of_kinds(
         _ if call.outcome == OpOutcome::Ok => true,
         Model::BuiltIn(model) => model.expects_outcome(call),
         // This is how Jepsen records a comparison that found another value.
-        Model::Custom(_) => call.error.is_none() && BuiltIn::CasRegister.expects_outcome(call),
+        Model::Custom(_) => BuiltIn::CasRegister.expects_outcome(call),
     };
     let kinds = calls.iter().map(|call| (&*call.f, has_succeeded(call)));
     let is_indeterminate = |kind: &str| {

@@ -21,6 +21,8 @@ pub struct RunTimes {
     pub load_end_ns: Option<u64>,
     /// From when the reads of registers show their final state, because the run waited for it.
     pub final_state_ns: Option<u64>,
+    /// When it read its keys again, after a wait for missed writes to reappear.
+    pub reading_again_ns: Option<u64>,
     /// Its faults.
     pub faults: FaultTimes,
 }

@@ -59,17 +59,25 @@ pub(super) fn read(source: &mut Source<impl Read>, collector: &mut Collector) ->
 }
 
 /// Handles a last line without a line break, unless it may be truncated: `read 4` is a prefix of `read 42`. It is
-/// complete if no value in the history has it as a proper prefix. Omitting an indeterminate completion loses nothing.
+/// complete if no value in the history has it as a proper prefix, or if it is no event of a client.
 fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<(), (u64, Problem)> {
     let line = source.rest();
     if line.trim().is_empty() {
         return Ok(());
     }
-    let event = event_text(line).and_then(|(text, _)| parse(text, collector).ok()?);
+    let event = match event_text(line).map(|(text, _)| parse(text, collector)) {
+        Some(Ok(None)) => return Ok(()),
+        None if line
+            .split_once(" - ")
+            .is_some_and(|(_, text)| text.starts_with(char::is_alphabetic)) =>
+        {
+            return Ok(());
+        }
+        parsed => parsed.and_then(|it| it.ok()?),
+    };
     let is_complete = event.as_ref().is_some_and(|event| {
-        let has_value = event.outcome == Some(Outcome::Ok) && event.value.is_some();
         let word = line.trim_end().rsplit(['\t', ' ']).next().unwrap_or_default();
-        has_value && (word.ends_with([']', ')', '}', '"']) || !collector.has_longer(word))
+        event.value.is_some() && (word.ends_with([']', ')', '}', '"']) || !collector.has_longer(word))
     });
     if let Some(event) = event.filter(|_| is_complete)
         && collector.push(event, source.line()).is_ok()

@@ -307,8 +307,17 @@ impl<'a> Case<'a> {
                 Shown(self.explainer.seen(self.culprit.op)?),
                 Shown(self.explainer.seen(before.op)?),
             );
+            // An update without an outcome may have been undone, and the earlier operation should then not have seen it.
+            let is_open = self
+                .writers(newer)
+                .all(|it| self.explainer.op(it.op).outcome == Outcome::Info);
+            let doubt = if is_open {
+                "; its write has no outcome, so either response may be wrong"
+            } else {
+                ""
+            };
             let reason = format!(
-                "{}, {} after {first}, though {new} is newer than {old}",
+                "{}, {} after {first}, though {new} is newer than {old}{doubt}",
                 self.explainer.sentence(self.culprit.op),
                 self.explainer.gap(before.op, self.culprit.op),
             );

@@ -49,13 +49,17 @@ pub struct Circumstances {
     pub is_linearizable: Vec<bool>,
     /// When its load ended. The later reads are its final reads.
     pub load_end_ns: Option<u64>,
+    /// When it read its keys again, after a wait for missed writes to reappear. Those reads replace the earlier final reads.
+    pub reading_again_ns: Option<u64>,
     /// Its faults.
     pub faults: FaultTimes,
 }
 
 impl Circumstances {
     fn is_final(&self, op: &Op) -> bool {
-        self.load_end_ns.is_some_and(|end_ns| op.invoked_ns > end_ns)
+        self.reading_again_ns
+            .or(self.load_end_ns)
+            .is_some_and(|end_ns| op.invoked_ns > end_ns)
     }
 
     fn claims_linearizability(&self, op: &Op) -> bool {

@@ -5,7 +5,7 @@ use crate::linearizable::{Options, check_linearizable};
 /// A run whose operations follow each other, 10 ns apart. Each is a node's number and a word: `w5` writes 5, `r5` reads it, `c4-5`
 /// is a successful cas, and `i5` a write without an outcome. `x` is a rejected read, and `?` one that timed out. The suffixes
 /// `k2`, `t3`, `v7` and `m1` set the key, the term, the version and the read mode, of which only mode 0 claims linearizability.
-/// `heal` ends the faults, `restart1` restarts n1, and `end` ends the load.
+/// `heal` ends the faults, `restart1` restarts n1, and `end` ends the load and the wait for missed writes.
 fn run(text: &str) -> (History, Circumstances) {
     let mut history = History {
         read_modes: vec!["log".into(), "local".into()],
@@ -33,6 +33,7 @@ fn run(text: &str) -> (History, Circumstances) {
             versions,
             is_linearizable,
             load_end_ns,
+            reading_again_ns: load_end_ns,
             faults,
         },
     )
@@ -125,6 +126,25 @@ fn final_reads_prove_a_loss_only_at_nodes_that_have_caught_up() {
     assert_eq!(after_loss("0r9k2 end 0r1 1?"), 0);
     // A weak read mode may have a cache.
     assert_eq!(after_loss("0r9k2m1 end 0r1m1"), 0);
+}
+
+#[test]
+fn final_reads_without_a_wait_prove_a_loss_only_in_a_later_term() {
+    let at_once = |term| {
+        let (history, mut run) = run(&format!("0w1t1 heal 0w9k2t{term} 0r9k2t{term} end 0rt{term}"));
+        run.reading_again_ns = None;
+        LostWrites::find(&history, &run).count()
+    };
+    assert_eq!([0, 1, 2].map(at_once), [0, 0, 1]);
+}
+
+#[test]
+fn final_reads_that_a_cache_explains_prove_no_loss() {
+    let after = |start| lost(&format!("0w1 {start} heal 0w9k2 0r9k2 end 0r1"));
+    assert_eq!(
+        ["0r1 0w2", "0w2", "0r1 0w2 0r2", "0r1 0w2 restart0"].map(after),
+        [0, 1, 1, 1]
+    );
 }
 
 #[test]

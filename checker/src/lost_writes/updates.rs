@@ -47,6 +47,8 @@ pub(super) struct Updates<'a> {
     /// The operations that found the value of each update, in the order of their invocation.
     observers: FxHashMap<u32, Vec<u32>>,
     first_seen_ns: FxHashMap<u32, u64>,
+    /// When the first read of each value was invoked.
+    first_read_ns: FxHashMap<(Key, Option<Value>), u64>,
     /// The updates of each key, in the order of their invocation.
     by_key: FxHashMap<Key, Vec<Update>>,
 }
@@ -62,9 +64,13 @@ impl<'a> Updates<'a> {
             writers: writers.collect(),
             observers: FxHashMap::default(),
             first_seen_ns: FxHashMap::default(),
+            first_read_ns: FxHashMap::default(),
             by_key: FxHashMap::default(),
         };
         for (at, op) in all.ops() {
+            if let Some(value) = found(op).filter(|_| op.action == Action::Read) {
+                all.first_read_ns.entry((op.key, value)).or_insert(op.invoked_ns);
+            }
             if let Some(write) = all.source(op) {
                 all.observers.entry(write).or_default().push(at);
                 let first_ns = all.first_seen_ns.entry(write).or_insert(u64::MAX);
@@ -106,6 +112,12 @@ impl<'a> Updates<'a> {
             .into_iter()
             .flatten()
             .map(|at| (*at, self.op(*at)))
+    }
+
+    /// When the first read was invoked that returned the same value as this one.
+    pub(super) fn first_read_ns(&self, read: &Op) -> u64 {
+        let first_ns = found(read).and_then(|value| self.first_read_ns.get(&(read.key, value)));
+        first_ns.copied().unwrap_or(read.invoked_ns)
     }
 
     /// When the first response showed that an update had taken effect, or `u64::MAX`.

@@ -38,9 +38,10 @@ impl Witness {
         );
         let older = Shown(found(by).flatten());
         match self.proof {
-            Proof::FinalReads => format!(
-                "no node returned it in the final reads, although each had returned a later write; the key held {older}"
-            ),
+            Proof::FinalReads => {
+                "every node that served the final reads returned an older value, although it had caught up"
+                    .to_owned()
+            }
             Proof::Cas => format!(
                 "{} later, {} succeeded on an older value",
                 explainer.gap(write, self.by),
@@ -147,7 +148,8 @@ fn rollbacks(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
 }
 
 /// Every node returned an older value in the final reads, although it had caught up: it had returned a write that began after
-/// the lost one, and after the last fault. One of the reads must claim linearizability, because the others may come from caches.
+/// the lost one, and after the last fault. It may still have been loading older data, so the reads must follow a wait or be in a
+/// later term. One of them must claim linearizability.
 fn final_reads(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
     let (FinalReads { nodes, by_key }, progress) = (
         FinalReads::of(updates, run),
@@ -164,8 +166,13 @@ fn final_reads(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
         let (_, by) = *best
             .iter()
             .max_by_key(|(_, at)| updates.newer_from_ns(updates.op(*at)))?;
+        (!may_be_cached(updates, run, by)).then_some(())?;
         let lost = updates.missed_by(updates.op(by)).filter(|it| {
-            it.known_ns < caught_up_ns
+            let is_later_term = |(_, at): &(u64, u32)| {
+                compare_terms(updates.op(*at), updates.op(it.at)) == Some(Ordering::Greater)
+            };
+            (run.reading_again_ns.is_some() || best.iter().all(is_later_term))
+                && it.known_ns < caught_up_ns
                 && reads
                     .iter()
                     .all(|(_, op)| updates.found_older(op, updates.op(it.at)))
@@ -175,6 +182,23 @@ fn final_reads(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
         ))
     };
     by_key.values().filter_map(of_key).flatten().collect()
+}
+
+/// Whether a read may come from a cache that was never invalidated: its value had been read before the writes that it misses,
+/// no read has returned one of those, and no node has restarted since.
+fn may_be_cached(updates: &Updates<'_>, run: &Circumstances, read: u32) -> bool {
+    let missed = || updates.missed_by(updates.op(read));
+    let Some(known_ns) = missed().map(|it| it.known_ns).min() else {
+        return false;
+    };
+    let is_read = |write| updates.observers(write).any(|(_, op)| op.action == Action::Read);
+    updates.first_read_ns(updates.op(read)) < known_ns
+        && !missed().any(|it| is_read(it.at))
+        && run
+            .faults
+            .restarts
+            .iter()
+            .all(|it| it.nodes.is_none() || it.period_ns.end < known_ns)
 }
 
 /// For each node and read mode: when its reads ended, and when the latest write that they had returned by then was invoked.

@@ -239,7 +239,7 @@ impl BuiltIn {
     #[must_use]
     pub fn expects_outcome(self, call: &Call) -> bool {
         match self {
-            Self::CasRegister => &*call.f == "cas" && call.outcome == Outcome::Fail,
+            Self::CasRegister => &*call.f == "cas" && call.outcome == Outcome::Fail && call.error.is_none(),
             Self::Kafka => &*call.f == "crash",
             _ => false,
         }

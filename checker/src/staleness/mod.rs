@@ -13,10 +13,11 @@ mod versions;
 pub use stable::stable_latencies_ns;
 pub use summary::StalenessSummary;
 
+use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use crate::budget::Budget;
-use crate::history::{Action, History, NodeName, Op, OpIndex, Outcome, ReadModeId};
+use crate::history::{Action, History, NodeName, OpIndex, Outcome, ReadModeId};
 use crate::linearizable::{Decision, decide};
 use crate::lower::{KeyOps, split};
 use crate::sort::SortByInts;
@@ -136,31 +137,27 @@ impl<'a> KeyReads<'a> {
         })
     }
 
-    /// Whether a write of a later term got a version that an earlier term had reached. The log was then truncated, and a higher
-    /// version need not be newer.
+    /// Whether a write got no greater version than the greatest before its invocation, and that is from an earlier term. The log
+    /// was then truncated, and a greater version need not be newer.
     fn has_undone_versions(&self) -> bool {
-        let ops = self.positions.iter().map(|p| self.write_index.op(*p));
-        let mut shown = Vec::from_iter(
-            ops.filter(|op| op.outcome != Outcome::Info)
-                .filter_map(|op| Some((op.term?, op.version?, op))),
+        let ops = self
+            .positions
+            .iter()
+            .map(|p| self.write_index.op(*p))
+            .filter(|op| op.outcome == Outcome::Ok);
+        let mut greatest = Vec::from_iter(
+            ops.clone()
+                .filter_map(|op| Some((op.end_ns(), (op.version?, Reverse(op.term?))))),
         );
-        shown.sort_unstable_by_key(|(term, version, _)| (*term, *version));
-        let mut highest: Option<&Op> = None;
-        shown.chunk_by(|a, b| a.0 == b.0).any(|of_term| {
-            let is_undone = |old: &Op| {
-                let is_new_write = |op: &Op| {
-                    op.outcome == Outcome::Ok && written(op).is_some() && op.invoked_ns > old.end_ns()
-                };
-                of_term
-                    .iter()
-                    .any(|(_, version, op)| Some(*version) <= old.version && is_new_write(op))
-            };
-            let has_undone = highest.is_some_and(is_undone);
-            highest = highest
-                .into_iter()
-                .chain(of_term.last().map(|it| it.2))
-                .max_by_key(|op| op.version);
-            has_undone
+        greatest.sort_by_ints(|it| it.0);
+        for at in 1..greatest.len() {
+            greatest[at].1 = greatest[at].1.max(greatest[at - 1].1);
+        }
+        ops.filter(|op| op.action != Action::Read).any(|op| {
+            let before = greatest[..greatest.partition_point(|it| it.0 < op.invoked_ns)].last();
+            before.is_some_and(|(_, (version, Reverse(term)))| {
+                op.version.is_some_and(|it| it <= *version) && op.term > Some(*term)
+            })
         })
     }
 

@@ -35,10 +35,11 @@ pub(super) fn measure(key: &KeyReads<'_>, found: &mut Staleness) {
         let seen = greatest.partition_point(|s| s.end < read.invoked_ns);
         let newest = seen.checked_sub(1).map_or(0, |last| greatest[last].version);
         let up_to = |version| counted.partition_point(|v| *v <= version);
-        let behind = up_to(newest).saturating_sub(up_to(version)) as u64;
+        let behind = up_to(newest)
+            .saturating_sub(up_to(version))
+            .max((newest > version).into()) as u64;
         let behind_ns = first_ends
             .get(next)
-            .filter(|_| behind > 0)
             .map_or(0, |end| read.invoked_ns.saturating_sub(*end));
         found.reads.push(key.finding(position, behind, behind_ns));
     }

@@ -311,7 +311,17 @@ impl Literal<'_> {
         let witness = |op: &&&Op| {
             op.end_ns() != u64::MAX && Self::sees(op).is_none_or(|v| self.anomaly(op, v).is_none())
         };
-        let ends: Vec<u64> = if key.iter().any(|op| op.version.is_some()) {
+        let ok = || {
+            key.iter()
+                .filter(|op| op.outcome == Outcome::Ok && op.term.and(op.version).is_some())
+        };
+        let is_undone = ok().filter(|op| op.action != Action::Read).any(|write| {
+            let earlier = ok().filter(|op| op.end_ns() < write.invoked_ns);
+            let greatest = earlier.max_by_key(|op| (op.version, std::cmp::Reverse(op.term)));
+            greatest.is_some_and(|op| op.version >= write.version && op.term < write.term)
+        });
+        let mut uncounted = 0;
+        let ends: Vec<u64> = if key.iter().any(|op| op.version.is_some()) && !is_undone {
             let version = self.version(read)?;
             let mut newer: Vec<u64> = key
                 .iter()
@@ -328,6 +338,30 @@ impl Literal<'_> {
                     .filter(|op| self.version(op).is_some_and(|w| w >= v));
                 shown.map(|op| op.end_ns()).min()
             };
+            let counts = |op: &&Op, v: u64| match Self::shows(op)
+                .flatten()
+                .map(|value| self.writers(op, value))
+                .as_deref()
+            {
+                Some([write]) => {
+                    let same = key
+                        .iter()
+                        .filter(witness)
+                        .filter(|it| Self::shows(it) == Self::shows(op));
+                    same.filter_map(|it| self.version(it)).filter(|it| *it > 0).min() == Some(v)
+                        && Some(write.invoked_ns) <= end(v)
+                }
+                _ => true,
+            };
+            let is_counted = |v: u64| {
+                key.iter()
+                    .filter(witness)
+                    .any(|op| self.version(op) == Some(v) && counts(op, v))
+            };
+            uncounted = newer
+                .iter()
+                .filter(|v| end(**v) < Some(read.invoked_ns) && !is_counted(**v))
+                .count();
             newer.into_iter().filter_map(end).collect()
         } else {
             let seen = |value: Value| {
@@ -361,7 +395,7 @@ impl Literal<'_> {
             .filter(|end| *end < read.invoked_ns)
             .collect();
         Some((
-            before.len() as u64,
+            (before.len() - uncounted).max(before.len().min(1)) as u64,
             before.iter().map(|end| read.invoked_ns - end).max().unwrap_or(0),
         ))
     }

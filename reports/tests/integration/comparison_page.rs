@@ -641,7 +641,7 @@ fn a_violated_claim_and_a_lost_write_are_highlighted() {
     let page = comparison_page(&broken);
     assert!(page.contains("<header class=\"verdict violation\">"));
     assert!(page.contains("Counterexample: raft, read-index"));
-    assert!(page.contains("lost-cell\">✗ 3<"));
+    assert!(page.contains("lost-cell\">✗ ≥ 3<"));
 }
 
 #[test]

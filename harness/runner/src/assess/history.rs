@@ -15,7 +15,7 @@ use crate::check::availability::Served;
 use crate::check::claims::{Checked, check_claims};
 use crate::check::long::Long;
 use crate::check::{RunHistory, memory, run_history, run_options, sessions};
-use crate::config::plan::Plan;
+use crate::config::plan::{JudgedMode, Plan};
 use crate::failure::Result;
 use crate::history::{Tally, seconds_between};
 use crate::recording::{Facts, ModelCheck};
@@ -107,6 +107,7 @@ fn times(facts: &Facts) -> RunTimes {
     RunTimes {
         load_end_ns: facts.load_end_ns,
         final_state_ns: facts.final_reads.as_ref().and_then(|it| it.final_state_ns),
+        reading_again_ns: facts.reading_again_ns,
         faults: fault_times(facts),
     }
 }
@@ -165,7 +166,9 @@ impl Examined {
             let started = Instant::now();
             let outcome = long.check(&limits(plan, facts), &mut |part| {
                 self.count(&part.operations, load_end_ns, &faults);
-                self.survivors.add(plan, part, &times(facts));
+                // Other read modes may miss writes in any number, which would not fit into memory.
+                self.survivors
+                    .add(plan, part, &times(facts), JudgedMode::is_linearizable);
             });
             let outcome = outcome.map_err(unchecked)?;
             self.shortage = match outcome.is_out_of_memory() {
@@ -199,7 +202,7 @@ impl Examined {
         };
         self.check_time = started.elapsed();
         if self.checked.counterexample.is_some() {
-            self.survivors.add(plan, &self.run, &times(facts));
+            self.survivors.add(plan, &self.run, &times(facts), |_| true);
         }
         Ok(())
     }

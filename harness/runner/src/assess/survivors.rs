@@ -11,7 +11,7 @@ use splitbrain_reports::results::{Claim, JOINT};
 
 use crate::check::RunHistory;
 use crate::check::claims::context;
-use crate::config::plan::Plan;
+use crate::config::plan::{JudgedMode, Plan};
 
 /// The missed writes of a run that survived.
 #[derive(Default)]
@@ -23,8 +23,14 @@ pub(super) struct Survivors {
 }
 
 impl Survivors {
-    /// Adds those of a history, or of some of its keys.
-    pub(super) fn add(&mut self, plan: &Plan, run: &RunHistory<'_>, times: &RunTimes) {
+    /// Adds those of a history, or of some of its keys, for the selected read modes.
+    pub(super) fn add(
+        &mut self,
+        plan: &Plan,
+        run: &RunHistory<'_>,
+        times: &RunTimes,
+        is_selected: fn(&JudgedMode) -> bool,
+    ) {
         let (Some(history), Ok(context)) = (run.registers(), context(plan)) else {
             return;
         };
@@ -34,7 +40,12 @@ impl Survivors {
         let circumstances = context.circumstances(versions, times);
         let survivors = lost_writes::Survivors::new(&history, &circumstances);
         self.has_doubt |= survivors.has_doubt();
-        for (mode, name) in history.read_modes.iter().enumerate() {
+        for (mode, JudgedMode { name, .. }) in plan
+            .read_modes
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| is_selected(it))
+        {
             let is_of_mode = |op: &Op| op.read_mode.is_some_and(|it| usize::from(it.0) == mode);
             let found = survivors.missed_by(is_of_mode).into_iter();
             self.by_mode
@@ -45,7 +56,7 @@ impl Survivors {
     }
 
     /// The witness for a violated claim. A weak claim allows some reads to be stale, so only a write of its counterexample counts.
-    pub(super) fn witness(&self, claim: &Claim) -> Option<&String> {
+    pub(super) fn witness(&self, claim: &Claim) -> Option<String> {
         let of_modes = || {
             claim
                 .read_mode
@@ -64,10 +75,10 @@ impl Survivors {
                 .rev()
                 .find_map(|op| writes.get(&op.start_ns))
         });
-        own.or_else(|| {
-            of_modes()
-                .find_map(|writes| writes.values().next())
-                .filter(|_| forbids_all)
-        })
+        let other = of_modes()
+            .find_map(|writes| writes.values().next())
+            .filter(|_| forbids_all);
+        own.cloned()
+            .or(other.map(|it| format!("what became of that write is unknown, but {it}")))
     }
 }

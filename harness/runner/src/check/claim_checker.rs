@@ -31,6 +31,7 @@ impl Context<'_> {
             versions: versions.unwrap_or(VersionScope::None),
             is_linearizable: self.modes.iter().map(JudgedMode::is_linearizable).collect(),
             load_end_ns: times.load_end_ns,
+            reading_again_ns: times.reading_again_ns,
             faults: times.faults.clone(),
         }
     }
@@ -60,8 +61,14 @@ pub trait ClaimChecker {
     /// Adds what else is known about these modes, such as staleness and the strongest model that held.
     fn describe(&self, claim: &mut Claim, modes: &[usize], has_enough_reads: bool, limits: &CheckOptions);
 
-    /// The violations of what every system guarantees, whatever its read modes claim.
-    fn invariant_violations(&self, _system: &str, _limits: &CheckOptions) -> Vec<(Claim, Counterexample)> {
+    /// The violations of what every system guarantees, whatever its read modes claim. `has_violation` says whether
+    /// one of those claims is violated.
+    fn invariant_violations(
+        &self,
+        _system: &str,
+        _has_violation: bool,
+        _limits: &CheckOptions,
+    ) -> Vec<(Claim, Counterexample)> {
         Vec::new()
     }
 }

@@ -158,7 +158,11 @@ pub(super) fn check_claims_with(
             }
         }
     }
-    let invariant = checker.invariant_violations(&plan.system, limits);
+    let has_violation = by_mode
+        .values()
+        .chain(&joint)
+        .any(|(claim, _)| claim.verdict == ClaimVerdict::Invalid);
+    let invariant = checker.invariant_violations(&plan.system, has_violation, limits);
     // A lost write explains the other violations.
     let loss = invariant
         .iter()

@@ -65,7 +65,12 @@ impl<'a> RegisterClaims<'a> {
     }
 
     /// A lost write. A read mode that claims convergence reports by itself what the final reads lack after the wait for that.
-    fn check_durability(&self, system: &str, limits: &CheckOptions) -> Option<(Claim, Counterexample)> {
+    fn check_durability(
+        &self,
+        system: &str,
+        has_violation: bool,
+        limits: &CheckOptions,
+    ) -> Option<(Claim, Counterexample)> {
         let (history, run) = (&*self.ordered.history, self.circumstances(limits)?);
         let after_convergence = || {
             let mut claims = self
@@ -80,9 +85,9 @@ impl<'a> RegisterClaims<'a> {
                 .filter(|_| claims.all(|claim| !claim.implies(Consistency::Eventual)))?;
             FinalState::new(history, run.versions, from_ns).losses().next()
         };
-        let lost = LostWrites::find(history, &run)
-            .counterexample()
-            .or_else(after_convergence)?;
+        // A witness only explains a violation. What no claim forbids may be the system's design.
+        let witnessed = has_violation.then(|| LostWrites::find(history, &run).counterexample());
+        let lost = witnessed.flatten().or_else(after_convergence)?;
         let found = Counterexample {
             model: DURABILITY.claim.to_owned(),
             ..counterexample::of_registers(&lost, DURABILITY.of, Consistency::Eventual)
@@ -156,14 +161,19 @@ impl ClaimChecker for RegisterClaims<'_> {
         }
     }
 
-    fn invariant_violations(&self, system: &str, limits: &CheckOptions) -> Vec<(Claim, Counterexample)> {
+    fn invariant_violations(
+        &self,
+        system: &str,
+        has_violation: bool,
+        limits: &CheckOptions,
+    ) -> Vec<(Claim, Counterexample)> {
         let Context {
             is_user_system,
             versions,
             ..
         } = self.context;
         let numbering = judge_numbering(system, is_user_system, self.recorded, versions);
-        self.check_durability(system, limits)
+        self.check_durability(system, has_violation, limits)
             .into_iter()
             .chain(numbering)
             .collect()

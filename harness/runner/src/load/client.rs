@@ -22,7 +22,7 @@ use crate::failure::Failure;
 use crate::history::{Event, Response};
 use crate::recording::Cause;
 use crate::workload::ops::{Effect, Mark, Op};
-use crate::workload::{self, Placement, Thread};
+use crate::workload::{Placement, Thread};
 
 /// How long a client pauses after its node rejected it or was unreachable. Without a pause, a node that rejects requests in
 /// microseconds would fill the history with failures.
@@ -327,16 +327,7 @@ impl Client {
             self.report_malformed(op, (node, completed_ns), &problem, failure);
         }
         if let Some(request) = op.as_register() {
-            let (outcome, observed) = (response.outcome, response.answer.observed);
-            load.note_completion(
-                &workload::Completion {
-                    request,
-                    outcome,
-                    observed,
-                },
-                read_mode,
-                invoked_ns..completed_ns,
-            );
+            load.note_completion(request, &response, read_mode, invoked_ns..completed_ns);
             load.convergence
                 .get()
                 .inspect(|it| it.record(request, node, invoked_ns..completed_ns, &response));

@@ -71,7 +71,7 @@ impl Load {
         if let Some(convergence) = Convergence::of(plan)? {
             load.convergence.get_or_init(|| convergence);
         }
-        if plan.has_default_load() {
+        if plan.ops().is_none() && plan.read_modes.iter().any(JudgedMode::is_linearizable) {
             let is_linearizable = plan.read_modes.iter().map(JudgedMode::is_linearizable).collect();
             load.doubts.get_or_init(|| (is_linearizable, Mutex::default()));
         }

@@ -6,6 +6,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splitbrain_drivers::Completion;
 use splitbrain_reports::assessment::Finding;
+use splitbrain_service::wire::ErrorCode;
 
 use super::final_reads::is_unanswered;
 use crate::logs::capture::ClientErrors;
@@ -46,17 +47,20 @@ pub(super) struct Request {
     pub(super) node: Option<String>,
 }
 
+/// Whether it is an error that a server returned. Drivers report a failed connection as a crash, in their own words.
+fn is_from_server(completion: &Completion) -> bool {
+    let is_of_driver = |code| code == ErrorCode::CRASH || is_unanswered(Some(code));
+    completion
+        .error
+        .is_some_and(|code| completion.reply.is_some() || !is_of_driver(code))
+}
+
 impl Errors {
     /// Records the error of a request.
     pub(super) fn report(&self, request: &Request, now_ns: u64, completion: &Completion) {
         match completion.error.filter(|_| completion.text.is_empty()) {
             Some(code) => self.log(request, now_ns, &code.to_string(), false),
-            None => self.log(
-                request,
-                now_ns,
-                &completion.text,
-                !is_unanswered(completion.error),
-            ),
+            None => self.log(request, now_ns, &completion.text, is_from_server(completion)),
         }
         // The driver produced this message, not the server.
         if !is_unanswered(completion.error) {
@@ -73,8 +77,12 @@ impl Errors {
             None => "a success".to_owned(),
             Some(_) => format!("`{:.MESSAGE_CHARS_MAX$}`", completion.text),
         };
-        let is_error = completion.error.is_some() && !is_unanswered(completion.error);
-        self.log(request, now_ns, &format!("late response: {response}"), is_error);
+        self.log(
+            request,
+            now_ns,
+            &format!("late response: {response}"),
+            is_from_server(completion),
+        );
         self.keep(request, || {
             format!("timed out, and its late response was {response}")
         });

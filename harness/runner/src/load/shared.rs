@@ -16,7 +16,7 @@ use super::service::{LateResponse, Operation, Service};
 use super::{Latencies, Pace, Served};
 use crate::cluster::nodes::Cluster;
 use crate::cluster::view::View;
-use crate::history::Pen;
+use crate::history::{Pen, Response};
 use crate::recording::{Journal, Pending};
 use crate::workload::ops::{Op, OpGenerator};
 use crate::workload::{self, Doubts, Thread};
@@ -46,8 +46,10 @@ pub struct Load {
     pub(crate) events: OnceLock<Events>,
     pub(super) flood_rate: OnceLock<Option<u32>>,
     pub(super) convergence: OnceLock<Convergence>,
-    /// Whether each read mode claims linearizability, and the recent updates, if the load can preserve keys.
+    /// Whether each read mode claims linearizability, and the recent updates of registers.
     pub(super) doubts: OnceLock<(Vec<bool>, Mutex<Doubts>)>,
+    /// When the latest operation was invoked that missed a write and reported no term.
+    pub(crate) last_miss_ns: AtomicU64,
     /// The faults, if writes avoid their nodes.
     pub(crate) avoided: OnceLock<Arc<Journal>>,
     /// The roles of the nodes, and which of them are in the cluster.
@@ -79,6 +81,7 @@ impl Load {
             flood_rate: OnceLock::new(),
             convergence: OnceLock::new(),
             doubts: OnceLock::new(),
+            last_miss_ns: AtomicU64::new(0),
             avoided: OnceLock::new(),
             view: OnceLock::new(),
             nodes,
@@ -102,10 +105,17 @@ impl Load {
     /// Records its completion, and preserves its key if it missed a write. A weaker read mode may do that at any time.
     pub(super) fn note_completion(
         &self,
-        completion: &workload::Completion,
+        request: workload::Request,
+        response: &Response,
         read_mode: usize,
         period_ns: Range<u64>,
     ) {
+        let (outcome, observed) = (response.outcome, response.answer.observed);
+        let completion = &workload::Completion {
+            request,
+            outcome,
+            observed,
+        };
         let Some((is_linearizable, doubts)) = self.doubts.get() else {
             return;
         };
@@ -115,7 +125,10 @@ impl Load {
             period_ns.end,
         );
         if has_missed && is_linearizable[read_mode] {
-            self.generator().preserve(completion.request.key);
+            self.generator().preserve(request.key);
+            let has_term = response.answer.term.is_some_and(|term| term > 0);
+            self.last_miss_ns
+                .fetch_max(if has_term { 0 } else { period_ns.start }, Ordering::Relaxed);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Formats a counterexample as text.
 
+use splitbrain_checker::around_difference;
 use splitbrain_reports::results::{Counterexample, CounterexampleOp};
 
 use super::Table;
@@ -142,9 +143,16 @@ pub fn counterexample(example: &Counterexample, width: usize) -> String {
     let room = width.saturating_sub(OTHER_COLUMNS).max(OTHER_COLUMNS);
     for (at, op) in example.ops.iter().enumerate() {
         if at >= earlier || op.culprit {
-            rows(op, zero, example.untimed, digits, room)
-                .into_iter()
-                .for_each(|row| table.row(row));
+            rows(
+                op,
+                with_difference(op, &example.ops[earlier..]),
+                zero,
+                example.untimed,
+                digits,
+                room,
+            )
+            .into_iter()
+            .for_each(|row| table.row(row));
         }
     }
     let what = match example.read_mode.as_str() {
@@ -198,20 +206,37 @@ fn without_middle(text: &str, room: usize) -> String {
 /// Wraps a text to `room` columns. Its middle is removed if it needs too many lines, or has a word that is
 /// wider than a line.
 fn in_lines(text: &str, room: usize) -> Vec<String> {
-    let is_wide = |word: &str| word.chars().count() + 2 > room;
-    let most = match text.split_whitespace().any(is_wide) {
-        true => room,
-        false => room * LINES_OF_OP,
-    };
-    let text = without_middle(text, most);
-    match text.chars().count() <= room {
-        true => vec![text],
+    let text = without_middle(text, room * LINES_OF_OP);
+    let chars = Vec::from_iter(text.chars());
+    match text
+        .split_whitespace()
+        .any(|word| word.chars().count() + 2 > room)
+    {
+        _ if chars.len() <= room => vec![text],
+        true => chars.chunks(room).map(String::from_iter).collect(),
         false => paragraph(&text, 0, room).lines().map(str::to_owned).collect(),
     }
 }
 
+/// The description of an operation. A long string in it is shortened around its difference from those of the `others`.
+fn with_difference(op: &CounterexampleOp, others: &[CounterexampleOp]) -> String {
+    let split = |op| {
+        let text = CounterexampleOp::shown(op);
+        text.split_at(text.find('"').unwrap_or(text.len()))
+    };
+    let (start, strings) = split(op);
+    start.to_owned() + &around_difference(strings, others.iter().map(|it| split(it).1))
+}
+
 /// The table rows of an operation: one for each line of its description.
-fn rows(op: &CounterexampleOp, zero: u64, untimed: bool, digits: usize, room: usize) -> Vec<Vec<String>> {
+fn rows(
+    op: &CounterexampleOp,
+    text: String,
+    zero: u64,
+    untimed: bool,
+    digits: usize,
+    room: usize,
+) -> Vec<Vec<String>> {
     let ms = |at: u64| match untimed {
         true => at.to_string(),
         false => format!("{:.digits$}", at.saturating_sub(zero) as f64 / NS_PER_MS),
@@ -223,7 +248,7 @@ fn rows(op: &CounterexampleOp, zero: u64, untimed: bool, digits: usize, room: us
         (None, outcome) => format!(" ({outcome})"),
     };
     let mark = if op.culprit { "✗" } else { "" };
-    let mut rows: Vec<Vec<String>> = in_lines(&(op.shown().to_owned() + &note), room)
+    let mut rows: Vec<Vec<String>> = in_lines(&(text + &note), room)
         .into_iter()
         .map(|line| vec![String::new(), String::new(), line, String::new(), String::new()])
         .collect();
@@ -295,7 +320,7 @@ the read began
         );
         assert_eq!(in_lines(text, 80), [text]);
         // Text that cannot be wrapped is still truncated.
-        assert_eq!(in_lines(&"x".repeat(50), 9), ["xxxx…xxxx"]);
+        assert_eq!(in_lines(&"x".repeat(50), 4), ["xxxx", "xxx…", "xxxx", "xxx"]);
         assert!(in_lines(&"word ".repeat(500), 44).len() <= LINES_OF_OP + 1);
     }
 

@@ -81,6 +81,10 @@ pub(crate) enum Event {
     LoadFigures(LoadFigures),
     ReadCosts(Vec<ReadCost>),
     FinalReads(FinalReads),
+    /// The writes that the final reads missed have had time to reappear.
+    ReadingAgain {
+        time_ns: u64,
+    },
     ClientErrors(ClientErrors),
     Symptoms(Vec<Symptoms>),
     HistoryClosed(Tally),

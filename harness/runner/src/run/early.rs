@@ -192,7 +192,9 @@ fn first_violation(plan: &Plan, checker: &dyn ClaimChecker) -> Option<String> {
             return Some(output::breaks(&names.collect::<Vec<_>>().join(JOINT), claim));
         }
     }
-    let (claim, _) = checker.invariant_violations(&plan.system, &limits()).pop()?;
+    let (claim, _) = checker
+        .invariant_violations(&plan.system, false, &limits())
+        .pop()?;
     Some(output::breaks(&claim.read_mode, &claim.claim))
 }
 

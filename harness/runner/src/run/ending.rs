@@ -1,8 +1,10 @@
 //! The end of a run: waiting for the cluster to recover, and the final reads.
 
 use std::fs::{self, File};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use splitbrain_checker::history::VersionScope;
@@ -27,6 +29,9 @@ use crate::workload::Layout;
 
 /// How long the final reads of a fast system may take.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(4);
+
+/// How long a write may take to reappear, unless the test states a recovery time.
+const REAPPEARANCE: Duration = Duration::from_secs(10);
 
 /// Creates or removes the file that shows since when a cluster is recovering. It is only a hint for a hunt, so errors are ignored.
 fn mark(file: &Path, is_recovering: bool) {
@@ -206,7 +211,8 @@ impl Stage {
                 unread,
                 blind_spot,
             }));
-            Ok(())
+            let read_again = self.read_again(&mut clients, ending.load).await;
+            read_again.map_err(|error| crate::failure::host("the final reads", &error))
         };
         tokio::select! {
             result = compared => result,
@@ -222,14 +228,7 @@ impl Stage {
         mut clients: Vec<Client>,
         load: &Load,
     ) -> Option<String> {
-        let (nodes, stall) = (self.plan.all_nodes(), self.final_reads_limit());
-        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.plan.read_modes);
-        let limits = final_reads::Limits {
-            stall,
-            load: stall,
-            reads_min: 0,
-            convergence: None,
-        };
+        let (stall, mut interrupted) = (self.final_reads_limit(), self.interrupted.clone());
         let (members, has_crashed) = (self.members(), self.journal.has_crash());
         let reads = async {
             if has_crashed {
@@ -238,14 +237,48 @@ impl Stage {
             // A node that has not converged is still asked, because it may have the write.
             view.converge(members, stall, &mut None).await;
             barrier::pass(&mut clients, Instant::now() + stall).await?;
-            final_reads::run(&mut clients, keys, &nodes, limits)
-                .await
-                .map(drop)
+            self.read_keys(&mut clients, load).await?;
+            self.read_again(&mut clients, load).await
         };
         tokio::select! {
             result = reads => result.err().map(|error| error.to_string()),
-            _ = self.interrupted.wait_for(Option::is_some) => None,
+            _ = interrupted.wait_for(Option::is_some) => None,
         }
+    }
+
+    /// Reads every key at every node, without requiring that they respond.
+    async fn read_keys(&self, clients: &mut Vec<Client>, load: &Load) -> io::Result<()> {
+        let (nodes, stall) = (self.plan.all_nodes(), self.final_reads_limit());
+        let keys = FinalKeys::new(&**load.generator(), nodes.len(), &self.plan.read_modes);
+        let limits = final_reads::Limits {
+            stall,
+            load: stall,
+            reads_min: 0,
+            convergence: None,
+        };
+        final_reads::run(clients, keys, &nodes, limits).await.map(drop)
+    }
+
+    /// If a final read has missed a write, waits and reads the keys again. A node may serve new writes while it still loads old
+    /// ones, and without terms nothing else shows that it has finished.
+    async fn read_again(&mut self, clients: &mut Vec<Client>, load: &Load) -> io::Result<()> {
+        let (clock, end_ns) = (
+            self.pen.clock(),
+            self.journal.facts().load_end_ns.unwrap_or(u64::MAX),
+        );
+        if load.last_miss_ns.load(Ordering::Relaxed) <= end_ns {
+            return Ok(());
+        }
+        let wait = self.scale.recovery_time.unwrap_or(REAPPEARANCE);
+        self.progress.phase(&format!(
+            "waiting {} s for missed writes to reappear",
+            wait.as_secs()
+        ));
+        time::sleep(wait.saturating_sub(Duration::from_nanos(clock.now_ns() - end_ns))).await;
+        self.journal.record(Event::ReadingAgain {
+            time_ns: clock.now_ns(),
+        });
+        self.read_keys(clients, load).await
     }
 
     /// The number of initial members. They are the first nodes.

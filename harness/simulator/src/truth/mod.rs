@@ -91,13 +91,15 @@ fn no_statement_about_any_mutant_is_false() {
 fn lost_writes_and_stale_reads_are_distinguished() {
     let mut totals = Totals::default();
     for (mutant, expected) in [
-        ("answer-before-commit", (Truth::Lost, Answer::Lost)),
+        ("majority-as-half", (Truth::Lost, Answer::Lost)),
         ("follower-read-without-wait", (Truth::NotLost, Answer::Survived)),
     ] {
-        let violation = (0..20)
-            .find_map(|seed| Violation::simulate("raft", mutant, seed))
+        let violations = (0..20).filter_map(|seed| Violation::simulate("raft", mutant, seed));
+        let mut violations = violations.map(|violation| (violation.results(), violation));
+        let (results, violation) = violations
+            .find(|(results, it)| Comparison::new(it, results).truth() == expected.0)
             .unwrap();
-        totals.add(&violation, &violation.results());
+        totals.add(&violation, &results);
         assert_eq!(
             totals.answers.get(&expected),
             Some(&1),

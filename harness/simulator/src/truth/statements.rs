@@ -143,8 +143,8 @@ impl<'a> Comparison<'a> {
             let mut add = |statement, is_true: Option<bool>| {
                 all.extend(is_true.map(|it| (statement, it, text.clone())))
             };
-            let is_not = |words, fate| {
-                number_before(text, words).map(|value| self.states.is_in_final_log(value) != Some(fate))
+            let is_gone = |words| {
+                number_before(text, words).map(|value| self.states.is_in_final_log(value) != Some(true))
             };
             add(
                 Statement::Count,
@@ -152,11 +152,14 @@ impl<'a> Comparison<'a> {
             );
             add(
                 Statement::NamedWrite,
-                is_not(" on key", true).filter(|_| text.contains(" acknowledged write")),
+                is_gone(" on key").filter(|_| text.contains(" acknowledged write")),
             );
-            add(Statement::NamedWrite, is_not(" was lost", true));
-            add(Statement::NamedWrite, is_not(" was never acknowledged", true));
-            add(Statement::NamedWrite, is_not(" survived", false));
+            add(Statement::NamedWrite, is_gone(" was lost"));
+            add(Statement::NamedWrite, is_gone(" was never acknowledged"));
+            add(
+                Statement::NamedWrite,
+                number_before(text, " survived").map(|value| self.states.exists(value)),
+            );
             let repeated = number_before(text, " at ").filter(|_| text.contains("applied it twice"));
             add(
                 Statement::Repetition,
@@ -182,10 +185,15 @@ impl<'a> Comparison<'a> {
             claim.anomaly.as_deref().unwrap_or_default(),
             claim.reason
         );
+        let mut shown = claim
+            .shown_by
+            .iter()
+            .map(|it| &self.history.ops[it.index as usize]);
+        let is_wrong = self.states.is_wrong(op)
+            || text.contains("either response may be wrong") && shown.any(|it| self.states.is_wrong(it));
         // The other anomalies are contradictions whose sentences blame no single operation.
         let blames = misses_writes(claim.anomaly.as_deref());
-        let mut all =
-            Vec::from_iter(blames.then(|| (Statement::Operation, self.states.is_wrong(op), text.clone())));
+        let mut all = Vec::from_iter(blames.then(|| (Statement::Operation, is_wrong, text.clone())));
         let node = self
             .findings()
             .find(|it| it.is_about(claim))
@@ -212,13 +220,8 @@ impl<'a> Comparison<'a> {
         };
         let (mut reads, mut versions, mut ns) = (0, 0, 0);
         for op in self.history.ops.iter().filter(is_read) {
-            let since_ns = self.states.behind_since_ns(op);
-            if let Some(first_ns) = since_ns.iter().min() {
-                (reads, versions, ns) = (
-                    reads + 1,
-                    versions.max(since_ns.len() as u64),
-                    ns.max(op.invoked_ns - first_ns),
-                );
+            if let Some((writes, first_ns)) = self.states.behind(op) {
+                (reads, versions, ns) = (reads + 1, versions.max(writes), ns.max(op.invoked_ns - first_ns));
             }
         }
         let (said, ms) = (

@@ -26,6 +26,7 @@ struct Applied {
 struct Write {
     value: i64,
     version: u64,
+    invoked_ns: u64,
     /// When it was first applied, or else invoked.
     at_ns: u64,
     acknowledged_ns: u64,
@@ -106,6 +107,7 @@ impl States {
             let write = Write {
                 value: it.value,
                 version: it.version,
+                invoked_ns: it.at_ns,
                 at_ns: it.at_ns,
                 acknowledged_ns: u64::MAX,
             };
@@ -120,6 +122,7 @@ impl States {
             let write = Write {
                 value,
                 version: op.version.map_or(0, |it| it.0),
+                invoked_ns: 0,
                 at_ns: op.invoked_ns,
                 acknowledged_ns: 0,
             };
@@ -129,7 +132,7 @@ impl States {
                 .or_default()
                 .entry(value)
                 .or_insert(write);
-            write.acknowledged_ns = op.end_ns();
+            (write.invoked_ns, write.acknowledged_ns) = (op.invoked_ns, op.end_ns());
             // It may be applied only after its response. Without a log, it has its place in the order at once.
             write.at_ns = write.at_ns.min(if states.is_by_version {
                 op.invoked_ns
@@ -210,6 +213,11 @@ impl States {
         }
     }
 
+    /// Whether any node has a write in the end.
+    pub(super) fn exists(&self, value: i64) -> bool {
+        self.copies.contains_key(&value)
+    }
+
     /// Whether two nodes end with different values for a key. If a core stores registers itself, not every node has each.
     pub(super) fn have_diverged(&self, has_full_replicas: bool) -> bool {
         self.writes
@@ -263,25 +271,25 @@ impl States {
         writes.values().copied().filter(is_lacked).collect()
     }
 
-    /// Whether an operation missed an acknowledged write that is not in the final log.
+    /// Whether an operation missed an acknowledged write that no node has in the end.
     pub(super) fn misses_lost_write(&self, op: &Op) -> bool {
         let mut lacked = found(op)
             .map(|held| self.lacked(op.key.0, held))
             .into_iter()
             .flatten();
-        lacked.any(|it| it.acknowledged_ns < op.invoked_ns && self.is_in_final_log(it.value) == Some(false))
+        lacked.any(|it| it.acknowledged_ns < op.invoked_ns && !self.exists(it.value))
     }
 
-    /// When each write was first applied that an operation should have found and did not.
-    pub(super) fn behind_since_ns(&self, op: &Op) -> Vec<u64> {
-        let lacked = found(op)
-            .map(|held| self.lacked(op.key.0, held))
-            .into_iter()
-            .flatten();
-        lacked
+    /// How many earlier writes an operation should have found and did not, and since when the first of them existed.
+    pub(super) fn behind(&self, op: &Op) -> Option<(u64, u64)> {
+        let mut lacked = self.lacked(op.key.0, found(op)?);
+        lacked.retain(|it| it.invoked_ns <= op.invoked_ns);
+        let first_ns = lacked
+            .iter()
             .map(|it| it.at_ns)
             .filter(|at_ns| *at_ns <= op.invoked_ns)
-            .collect()
+            .min()?;
+        Some((lacked.len() as u64, first_ns))
     }
 
     /// Whether the register of an operation held the value that it found, at this node and during that operation.

@@ -100,6 +100,9 @@ fn store(system: &str, clients: &ClientConfig, outcome: &Outcome, recording: &Re
             .map(|fault| json!({"injected": fault})),
     );
     record.extend([json!({"load-ended": {"time_ns": load_end_ns}}), json!("finished")]);
+    // A run without terms waits before it reads again. A simulated node loads its data at once, so that would change nothing.
+    let has_terms = !outcome.elections.is_empty();
+    record.extend((!has_terms).then(|| json!({"reading-again": {"time_ns": load_end_ns}})));
     let run = RunDirectory::open(directory.path()).unwrap();
     fs::write(
         run.record(),

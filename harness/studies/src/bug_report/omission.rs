@@ -29,22 +29,25 @@ const TEXT_FIELDS: [&str; 7] = [
 #[derive(Default)]
 pub(super) struct Omission(HashMap<[u8; BYTES_MIN], Vec<String>>);
 
-/// The phrases of a line. Ordinary words count only in a file that `is_used`, so that prose does not erase the logs.
+/// The phrases of a line. Ordinary words between spaces count only in a file that `is_used`, so that prose does not erase the logs.
 fn phrases(line: &str, is_used: bool) -> Vec<&str> {
     let is_comment = ["#", "//", ";", "<!--"].iter().any(|it| line.starts_with(it));
     let is_delimiter = |c: char| c.is_whitespace() || DELIMITERS.contains(c);
     let mut words = Vec::from_iter(line.split(is_delimiter).filter(|it| !it.is_empty()));
-    // The first word is the name of a setting, unless a colon joins it to the next, as in `token:user`.
+    // The first word is the name of a setting, unless it is the first field of a record, as in `token:user` or `token,user`.
     if words.len() > 1
         && !line
             .strip_prefix(words[0])
-            .is_some_and(|it| it.starts_with(':') && !it.starts_with(": "))
+            .is_some_and(|it| it.starts_with([':', ',']) && !it.starts_with(": "))
     {
         words.remove(0);
     }
-    words.retain(|word| {
-        is_used && !is_comment || !word.trim_end_matches('.').chars().all(char::is_alphabetic)
-    });
+    let is_prose = |word: &str| {
+        let is_word = word.trim_end_matches('.').chars().all(char::is_alphabetic);
+        is_word
+            && (is_comment || !is_used && line.split_whitespace().any(|it| it.trim_end_matches(',') == word))
+    };
+    words.retain(|word| !is_prose(word));
     // A value may contain delimiters.
     let value = line.split_once(['=', ':', ' ']).filter(|_| !is_comment);
     let value = value.map(|(_, it)| it.trim_matches(|c: char| c.is_whitespace() || "\"'=,;".contains(c)));
@@ -167,6 +170,7 @@ mod tests {
             ("{\"a\": 1, \"login\": \"q:u@in,ce\"}", "q:u@in,ce"),
             ("# login quince-4", "quince-4"),
             ("quince-4:admin", "quince-4"),
+            ("quince-4,admin,1", "quince-4"),
             ("pin 48211734", "48211734"),
         ] {
             let omission = omission(file, true);
@@ -188,6 +192,10 @@ mod tests {
         let line = "leader of orchard: election-timeout at 11000001, 2 partitions";
         assert_eq!(used.text(line), line);
         assert_eq!(omission("about = a leader election", false).text(line), line);
+        assert_eq!(
+            omission("db:5432:*:app:quinces", false).text("as quinces"),
+            "as [omitted]"
+        );
         let mut document =
             serde_json::json!({"kind": "partition", "text": "partition", "why": ["a partition"]});
         used.document(&mut document, false);

@@ -57,10 +57,7 @@ pub(super) fn find(test: &Plan, stored: &[StoredFile]) -> Vec<PrivateFile> {
     let mut add = |path: &Path, text: String, is_mentioned: bool| {
         let is_used = is_mentioned && !is_script(path, &text);
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let is_code = is_program(path)
-            && !["conf", "secret", "settings"]
-                .iter()
-                .any(|it| name.starts_with(it));
+        let is_code = is_program(path) && !["conf", "secret", "settings"].iter().any(|it| name.contains(it));
         files.extend((!is_code).then_some(PrivateFile { text, is_used }));
     };
     let mut texts = vec![test.to_json()];

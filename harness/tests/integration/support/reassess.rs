@@ -39,17 +39,18 @@ pub(crate) fn assert_reproducible(program: &str, directory: &Path) {
         {
             continue;
         }
+        let modified = |path: &Path| fs::metadata(path).unwrap().modified().unwrap();
+        let is_of_earlier_release = modified(&run.join("test.json")) < modified(Path::new(program));
         for name in DERIVED {
             let _ = fs::remove_file(run.join(name));
         }
         report(program, &run);
         let again = results();
-        assert_eq!(
-            (again.verdict, again.assessment),
-            (original.verdict, original.assessment),
-            "{}",
-            run.display()
-        );
+        assert_eq!(again.verdict, original.verdict, "{}", run.display());
+        // An earlier release may have explained its verdict differently.
+        if !is_of_earlier_release {
+            assert_eq!(again.assessment, original.assessment, "{}", run.display());
+        }
     }
 }
 

@@ -111,7 +111,7 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
         .filter(|_| misses_writes && !has_wrong_updates(run))
     {
         finding.missed_writes = Some(MissedWrites::Survived);
-        finding.evidence.push(witness.clone());
+        finding.evidence.push(witness);
     }
     finding
 }

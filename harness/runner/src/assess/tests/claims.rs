@@ -66,7 +66,7 @@ fn a_stale_read_names_the_node_that_served_it_its_role_its_term_and_the_fault() 
 fn an_acknowledged_write_that_disappears_is_reported_as_lost() {
     let reason = Run::of("lost-writes").expect(Violation, &[]).reason;
     assert!(
-        reason.starts_with("at least 9 acknowledged writes were lost"),
+        reason.starts_with("the system is not durable: at least 8 acknowledged writes were lost"),
         "{reason}"
     );
 }

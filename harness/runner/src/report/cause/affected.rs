@@ -156,11 +156,11 @@ fn missed_write(run: &RunDirectory, nodes: &[String], found: &Counterexample) ->
         entry(
             op,
             source::OPERATION,
-            "the first of the missed writes was acknowledged".to_owned(),
+            format!("the first missed write to key {} was acknowledged", op.key),
         )
     }));
     entries.extend(last.map(|op| entry(&op, source::OPERATION, format!("{value} was last seen"))));
-    entries.extend(again.map(|op| entry(&op, source::OPERATION, format!("{value} was seen again"))));
+    entries.extend(again.map(|op| entry(&op, source::OPERATION, format!("{value} was returned"))));
     let onset = transitions.first().map(|onset| {
         let events = onset.entries(
             &format!("{value} was last seen at this node"),
