@@ -20,7 +20,7 @@ use super::fields::Fields;
 use super::plain::{Notation, Plain};
 use super::source::Source;
 use crate::call::{Call, CallEvent, Datum, short};
-use crate::history::{Outcome, Problem};
+use crate::history::Problem;
 
 /// The prefix of events in the oldest logs. In these, a cas that fails without an error is a failed comparison.
 pub(super) const OLD_MARK: &str = "jepsen.util - ";

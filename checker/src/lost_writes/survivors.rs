@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Circumstances;
 use super::final_reads::FinalReads;
 use super::updates::{Updates, continues, node};
+use super::witnesses::has_regression;
 use crate::counterexample::Explainer;
 use crate::history::{Action, History, Key, Op};
 
@@ -56,8 +57,8 @@ impl<'a> Survivors<'a> {
         }
     }
 
-    /// Whether a write may be lost: a cas missed it, or a final read did and most nodes have no newer value. Final reads that may
-    /// be stale count only if the run has no others.
+    /// Whether a write may be lost: a node dropped it, a cas missed it, or a final read did and most nodes have no newer value.
+    /// Final reads that may be stale count only if the run has no others.
     #[must_use]
     pub fn has_doubt(&self) -> bool {
         let (updates, run) = (&self.updates, self.run);
@@ -72,6 +73,7 @@ impl<'a> Survivors<'a> {
         updates
             .ops()
             .any(|(_, op)| op.action != Action::Read && updates.missed_by(op).next().is_some())
+            || has_regression(updates, run)
             || reads.any(|(_, read)| {
                 latest_missed(read)
                     .is_some_and(|write| !self.is_majority(read.key, |op| !updates.found_older(op, write)))

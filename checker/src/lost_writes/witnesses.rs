@@ -107,8 +107,25 @@ fn cas(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
     losses
 }
 
-/// A node returned the write, and in a later term an older value. It did not restart, so it was not replaying its log.
+/// Whether a node has dropped a write that nothing returned afterwards. Within one term, other nodes may still have it.
+pub(super) fn has_regression(updates: &Updates<'_>, run: &Circumstances) -> bool {
+    regressions(updates, run)
+        .iter()
+        .any(|(write, it)| !reappears(updates, *write, it.by))
+}
+
+/// A node dropped the write in a later term.
 fn rollbacks(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
+    let is_later =
+        |it: &Witness| compare_terms(updates.op(it.by), updates.op(it.others[0])) == Some(Ordering::Greater);
+    regressions(updates, run)
+        .into_iter()
+        .filter(|(_, it)| is_later(it))
+        .collect()
+}
+
+/// A node returned the write, and then an older value. It did not restart, so it was not replaying its log.
+fn regressions(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
     let has_restarted = |node: NodeName, before: &Op, after: &Op| {
         let name = updates.history.nodes.get(usize::from(node.0));
         run.faults.restarts.iter().any(|restart| {
@@ -130,12 +147,11 @@ fn rollbacks(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
         .ops()
         .filter(|(_, op)| op.action == Action::Read && op.outcome == Outcome::Ok)
     {
-        let Some(node) = op.served_by.filter(|_| op.term.is_some()) else {
+        let Some(node) = op.served_by else {
             continue;
         };
         let reads = earlier.entry((op.key, node, op.read_mode)).or_default();
         if let Some(&previous) = reads.iter().rfind(|it| updates.op(**it).end_ns() < op.invoked_ns)
-            && compare_terms(op, updates.op(previous)) == Some(Ordering::Greater)
             && let Some(write) = updates.source(updates.op(previous))
             && updates.misses(op, write)
             && !has_restarted(node, updates.op(previous), op)

@@ -201,8 +201,8 @@ impl Stage {
                     false => reported,
                 },
             ));
-            let generator = ending.load.generator();
-            let (unread, blind_spot) = (generator.unread(), generator.blind_spot());
+            let unread = ending.load.generator().unread();
+            let blind_spot = ending.load.generator().blind_spot();
             // The final reads may have stalled while they waited for these writes.
             problems.extend(unread.clone().filter(|_| !problems.is_empty()));
             journal.record(Event::FinalReads(recording::FinalReads {

@@ -185,14 +185,15 @@ impl<'a> Comparison<'a> {
             claim.anomaly.as_deref().unwrap_or_default(),
             claim.reason
         );
+        // The other anomalies are contradictions whose sentences blame no single operation.
+        let anomaly = claim.anomaly.as_deref();
+        let blames = misses_writes(anomaly) && anomaly != Some("conflicting-order");
         let mut shown = claim
             .shown_by
             .iter()
             .map(|it| &self.history.ops[it.index as usize]);
         let is_wrong = self.states.is_wrong(op)
             || text.contains("either response may be wrong") && shown.any(|it| self.states.is_wrong(it));
-        // The other anomalies are contradictions whose sentences blame no single operation.
-        let blames = misses_writes(claim.anomaly.as_deref());
         let mut all = Vec::from_iter(blames.then(|| (Statement::Operation, is_wrong, text.clone())));
         let node = self
             .findings()

@@ -46,6 +46,8 @@ pub(super) struct States {
     writes: HashMap<u64, HashMap<i64, Write>>,
     /// How many nodes have each write in the end.
     copies: HashMap<i64, usize>,
+    /// The writes that the last leader has in the end.
+    of_leader: HashSet<i64>,
     /// Whether the cores store registers themselves. There is then no log, and the highest version of a key wins.
     is_by_version: bool,
 }
@@ -74,6 +76,7 @@ impl States {
             applications: HashMap::new(),
             writes: HashMap::new(),
             copies: HashMap::new(),
+            of_leader: HashSet::new(),
             is_by_version: false,
         };
         let mut snapshots = HashMap::new();
@@ -132,7 +135,7 @@ impl States {
                 .or_default()
                 .entry(value)
                 .or_insert(write);
-            (write.invoked_ns, write.acknowledged_ns) = (op.invoked_ns, op.end_ns());
+            write.acknowledged_ns = op.end_ns();
             // It may be applied only after its response. Without a log, it has its place in the order at once.
             write.at_ns = write.at_ns.min(if states.is_by_version {
                 op.invoked_ns
@@ -140,19 +143,44 @@ impl States {
                 op.end_ns()
             });
         }
+        for op in &history.ops {
+            if let Action::Write { value } | Action::Cas { to: value, .. } = op.action {
+                states
+                    .writes
+                    .entry(op.key.0)
+                    .or_default()
+                    .entry(value.0)
+                    .and_modify(|it| it.invoked_ns = op.invoked_ns);
+            }
+        }
         for node in 0..states.nodes.len() {
             for value in states.final_writes(node) {
                 *states.copies.entry(value).or_default() += 1;
             }
         }
-        states
+        let leader = outcome
+            .elections
+            .last()
+            .map_or(0, |it| usize::from(it.node.0) - 1);
+        Self {
+            of_leader: states.final_writes(leader),
+            ..states
+        }
     }
 
     /// The writes that a node has in the end. Without a log, those are the ones that its registers hold or have superseded.
     fn final_writes(&self, node: usize) -> HashSet<i64> {
         let state = self.last(node);
         if !self.is_by_version {
-            return self.path(state).map(|it| it.value).collect();
+            // A write is undone if an older one was applied after it.
+            let mut last = HashMap::new();
+            let kept = self.path(state).filter(|it| {
+                let (version, value) = *last.entry(it.key).or_insert((it.version, it.value));
+                it.version <= version
+                    || self.writes[&it.key][&value].acknowledged_ns
+                        > self.writes[&it.key][&it.value].invoked_ns
+            });
+            return kept.map(|it| it.value).collect();
         }
         let of_key = |(key, writes): (&u64, &'_ HashMap<i64, Write>)| {
             let held = &self.applied[self.held(state, *key)?];
@@ -203,13 +231,21 @@ impl States {
         successors(state, |at| self.applied[*at].parent).map(|at| &self.applied[at])
     }
 
-    /// Whether a write is in the final log: that of most nodes, because those of a mutant may never agree. It is `None` if as many
-    /// have it as lack it. Without a log, one replica suffices.
+    /// Whether a write is in the final log. The nodes of a mutant may never agree, so it is `None` unless the leader and most
+    /// nodes do. Without a log, one replica suffices.
     pub(super) fn is_in_final_log(&self, value: i64) -> Option<bool> {
-        let copies = self.copies.get(&value).copied().unwrap_or(0);
+        let (copies, of_leader) = (
+            self.copies.get(&value).copied().unwrap_or(0),
+            self.of_leader.contains(&value),
+        );
+        let agreeing = if of_leader {
+            copies
+        } else {
+            self.nodes.len() - copies
+        };
         match self.is_by_version {
             true => Some(copies > 0),
-            false => (2 * copies != self.nodes.len()).then_some(2 * copies > self.nodes.len()),
+            false => (2 * agreeing > self.nodes.len()).then_some(of_leader),
         }
     }
 

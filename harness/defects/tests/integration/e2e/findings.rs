@@ -1,7 +1,7 @@
 //! Findings that another finding, a repetition or a later run could hide.
 
 use serde_json::Value;
-use splitbrain::assessment::FindingKind;
+use splitbrain::assessment::{FindingKind, MissedWrites};
 use splitbrain::results::{RunResults, RunVerdict};
 
 use crate::support::{CORRUPTION, READ_ONLY, Workspace, assert_finding};
@@ -27,6 +27,23 @@ fn a_crash_and_a_violation_are_both_reported() {
         "{}",
         results.reason
     );
+}
+
+/// The server reports no terms, so a loss is proved only by reading again after the recovery time.
+#[test]
+fn discarded_writes_are_lost_and_stale_reads_are_not() {
+    for (defect, is_lost) in [("loses-data", true), ("stale-reads", false)] {
+        let options = format!("{LOAD} --recovery-time 2s --mix read=2,write=1,cas=0");
+        let results = with_defect(defect, "register").run("system.toml", defect, &options);
+        let first = &results.assessment.findings[0];
+        assert_eq!(first.subject == "durability", is_lost, "{}", results.reason);
+        assert_eq!(
+            first.missed_writes == Some(MissedWrites::Lost),
+            is_lost,
+            "{}",
+            results.reason
+        );
+    }
 }
 
 #[test]

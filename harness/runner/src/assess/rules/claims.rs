@@ -88,9 +88,11 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     let op = history.position(culprit.index).and_then(|at| history.ops.get(at));
     let is_routed = run.system.properties().driver.routes_requests();
     let node = op.and_then(|op| op.served_by.or(op.node.filter(|_| !is_routed)));
-    // No single node has lost a write.
+    // The last operation of a cycle need not be the wrong one, and no single node has lost a write.
+    let class = claim.anomaly.as_ref().and_then(|it| it.parse().ok());
+    let is_cycle = class == Some(AnomalyClass::ConflictingOrder);
     finding.node = node
-        .filter(|_| !DURABILITY.is_subject_of(claim))
+        .filter(|_| !is_cycle && !DURABILITY.is_subject_of(claim))
         .and_then(|node| history.nodes.get(usize::from(node.0)).cloned());
     let Some(history) = run.registers() else {
         return finding;
@@ -99,11 +101,7 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
         .evidence
         .extend(op.and_then(|read| findings::possible_repetition(history, &read.to_register()?)));
     finding.operation = op.map(|op| register_operation(op.kind).to_owned());
-    let misses_writes = claim
-        .anomaly
-        .as_ref()
-        .and_then(|it| it.parse().ok())
-        .is_some_and(AnomalyClass::may_miss_writes);
+    let misses_writes = class.is_some_and(AnomalyClass::may_miss_writes);
     if let Some(witness) = run
         .examined
         .survivors
