@@ -20,7 +20,7 @@ use super::fields::Fields;
 use super::plain::{Notation, Plain};
 use super::source::Source;
 use crate::call::{Call, CallEvent, Datum, short};
-use crate::history::Problem;
+use crate::history::{Outcome, Problem};
 
 /// The prefix of events in the oldest logs. In these, a cas that fails without an error is a failed comparison.
 pub(super) const OLD_MARK: &str = "jepsen.util - ";
@@ -78,6 +78,13 @@ fn last_line(source: &Source<impl Read>, collector: &mut Collector) -> Result<()
     let is_complete = event.as_ref().is_some_and(|event| {
         let word = line.trim_end().rsplit(['\t', ' ']).next().unwrap_or_default();
         event.value.is_some() && (word.ends_with([']', ')', '}', '"']) || !collector.has_longer(word))
+    });
+    // An error may have followed the value, so a failure proves no comparison.
+    let event = event.map(|mut event| {
+        event.error = event
+            .error
+            .or((event.outcome == Some(Outcome::Fail)).then_some(Datum::Nil));
+        event
     });
     if let Some(event) = event.filter(|_| is_complete)
         && collector.push(event, source.line()).is_ok()

@@ -307,7 +307,7 @@ impl<'a> Case<'a> {
                 Shown(self.explainer.seen(self.culprit.op)?),
                 Shown(self.explainer.seen(before.op)?),
             );
-            // An update without an outcome may have been undone, and the earlier operation should then not have seen it.
+            // An update without an outcome may have been rolled back, and the earlier operation should then not have seen it.
             let is_open = self
                 .writers(newer)
                 .all(|it| self.explainer.op(it.op).outcome == Outcome::Info);

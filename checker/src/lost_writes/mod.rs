@@ -148,7 +148,7 @@ impl<'a> LostWrites<'a> {
     }
 
     /// Reclassifies a counterexample from a part of the history, if a write that it misses was lost. If that write was never
-    /// acknowledged, it could be undone, and the wrong operation is the one that exposed it.
+    /// acknowledged, it could be rolled back, and the wrong operation is the one that exposed it.
     pub fn classify(&self, found: &mut Counterexample) {
         match self.missed_by(found).filter(|_| found.class.may_miss_writes()) {
             Some(write) if write.outcome == Outcome::Ok => {

@@ -5,7 +5,7 @@ use crate::linearizable::{Options, check_linearizable};
 /// A run whose operations follow each other, 10 ns apart. Each is a node's number and a word: `w5` writes 5, `r5` reads it, `c4-5`
 /// is a successful cas, and `i5` a write without an outcome. `x` is a rejected read, and `?` one that timed out. The suffixes
 /// `k2`, `t3`, `v7` and `m1` set the key, the term, the version and the read mode, of which only mode 0 claims linearizability.
-/// `heal` ends the faults, `restart1` restarts n1, and `end` ends the load and the wait for missed writes.
+/// `heal` ends the faults, `restart1` restarts n1, `end` ends the load, and `wait` also the wait for missed writes.
 fn run(text: &str) -> (History, Circumstances) {
     let mut history = History {
         read_modes: vec!["log".into(), "local".into()],
@@ -13,6 +13,7 @@ fn run(text: &str) -> (History, Circumstances) {
         ..History::default()
     };
     let (mut faults, mut restarts, mut load_end_ns) = (FaultTimes::default(), Vec::new(), None);
+    let mut reading_again_ns = None;
     for (time_ns, word) in (10..).step_by(10).zip(text.split(' ')) {
         match word.strip_prefix("restart") {
             Some(node) => {
@@ -22,6 +23,7 @@ fn run(text: &str) -> (History, Circumstances) {
             }
             None if word == "heal" => faults.healed_ns = time_ns,
             None if word == "end" => load_end_ns = Some(time_ns),
+            None if word == "wait" => (load_end_ns, reading_again_ns) = (Some(time_ns), Some(time_ns)),
             None => history.ops.push(op(word, time_ns)),
         }
     }
@@ -33,7 +35,7 @@ fn run(text: &str) -> (History, Circumstances) {
             versions,
             is_linearizable,
             load_end_ns,
-            reading_again_ns: load_end_ns,
+            reading_again_ns,
             faults,
         },
     )
@@ -112,35 +114,31 @@ fn survived(text: &str) -> usize {
 
 #[test]
 fn final_reads_prove_a_loss_only_at_nodes_that_have_caught_up() {
-    let after_loss = |rest| lost(&format!("0w1 0w2 0w3 heal 0w9k2 {rest}"));
-    assert_eq!(after_loss("0r9k2 1r9k2 end 0r1 1r1"), 2);
-    assert_eq!(after_loss("0r9k2 1r9k2 end 0r 1r2"), 1);
-    // A node may still be replaying its log, has the writes, or is not read in the end.
-    assert_eq!(after_loss("0r9k2 end 0r1 1r1"), 0);
-    assert_eq!(after_loss("0r9k2 1r9k2 restart1 end 0r1 1r1"), 0);
-    assert_eq!(after_loss("0r9k2 1r9k2 end 0r1 1r3"), 0);
-    assert_eq!(after_loss("0r9k2 1r9k2 1r1 end 0r1"), 0);
-    assert_eq!(after_loss("0r9k2 1r9k2 0r1 1r1"), 0);
+    let after_loss = |rest| lost(&format!("0w1 0w2 0w3 wait 0w9k2 {rest}"));
+    assert_eq!(after_loss("0r9k2 1r9k2 0r1 1r1"), 2);
+    assert_eq!(after_loss("0r9k2 1r9k2 0r 1r2"), 1);
+    // A node may be behind, has the writes, or is not read in the end.
+    assert_eq!(after_loss("0r9k2 0r1 1r1"), 0);
+    assert_eq!(after_loss("0r9k2 wait 0r1"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 0r1 1r3"), 0);
+    assert_eq!(after_loss("0r9k2 1r9k2 0r1"), 0);
     // A standby rejects reads, but a node that does not respond may have the writes.
-    assert_eq!(after_loss("0r9k2 end 0r1 1x"), 2);
-    assert_eq!(after_loss("0r9k2 end 0r1 1?"), 0);
+    assert_eq!(after_loss("0r9k2 0r1 1x"), 2);
+    assert_eq!(after_loss("0r9k2 0r1 1?"), 0);
     // A weak read mode may have a cache.
-    assert_eq!(after_loss("0r9k2m1 end 0r1m1"), 0);
+    assert_eq!(after_loss("0r9k2m1 0r1m1"), 0);
 }
 
 #[test]
 fn final_reads_without_a_wait_prove_a_loss_only_in_a_later_term() {
-    let at_once = |term| {
-        let (history, mut run) = run(&format!("0w1t1 heal 0w9k2t{term} 0r9k2t{term} end 0rt{term}"));
-        run.reading_again_ns = None;
-        LostWrites::find(&history, &run).count()
-    };
+    let at_once = |term| lost(&format!("0w1t1 heal 0w9k2t{term} 0r9k2t{term} end 0rt{term}"));
     assert_eq!([0, 1, 2].map(at_once), [0, 0, 1]);
+    assert_eq!(lost("0w1t1 0w9k2t2 0r9k2t2 restart0 end 0rt2"), 0);
 }
 
 #[test]
 fn final_reads_that_a_cache_explains_prove_no_loss() {
-    let after = |start| lost(&format!("0w1 {start} heal 0w9k2 0r9k2 end 0r1"));
+    let after = |start| lost(&format!("0w1 {start} wait 0w9k2 0r9k2 0r1"));
     assert_eq!(
         ["0r1 0w2", "0w2", "0r1 0w2 0r2", "0r1 0w2 restart0"].map(after),
         [0, 1, 1, 1]
@@ -149,7 +147,7 @@ fn final_reads_that_a_cache_explains_prove_no_loss() {
 
 #[test]
 fn an_update_that_was_applied_again_is_no_loss() {
-    let ending = "heal 0w9k2 0r9k2 end";
+    let ending = "wait 0w9k2 0r9k2";
     assert_eq!(lost(&format!("0w1v1 0w2v2 {ending} 0r1v1")), 1);
     assert_eq!(lost(&format!("0w1v1 0w2v2 {ending} 0r1v3")), 0);
     assert_eq!(lost(&format!("0i1 0r1 0w2 {ending} 0r1")), 0);
@@ -226,7 +224,7 @@ fn named(text: &str) -> (AnomalyClass, String) {
 fn a_violation_is_named_after_its_write_only_if_that_was_lost() {
     let stale =
         "process 40 read 1, but 1 was overwritten by write 2, which returned just before the read began";
-    let after = |write, last| named(&format!("0w1 {write} 0r2 0r1 0w9k2 0r9k2 end {last}"));
+    let after = |write, last| named(&format!("0w1 {write} 0r2 0r1 wait 0w9k2 0r9k2 {last}"));
     assert_eq!(after("0w2", "0r2"), (AnomalyClass::StaleRead, stale.to_owned()));
     assert_eq!(
         after("0w2", "0r1"),
@@ -243,7 +241,7 @@ fn a_violation_is_named_after_its_write_only_if_that_was_lost() {
 #[test]
 fn the_counterexample_of_a_loss_is_not_linearizable() {
     for text in [
-        "0w1 0c1-2 0c2-3 0w9k2 0r9k2 end 0r2",
+        "0w1 0c1-2 0c2-3 wait 0w9k2 0r9k2 0r2",
         "0w1 0w2 0c1-4",
         "0w1t1 0w2t1 1r2t1 1r1t2",
     ] {

@@ -164,13 +164,10 @@ fn regressions(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
 }
 
 /// Every node returned an older value in the final reads, although it had caught up: it had returned a write that began after
-/// the lost one, and after the last fault. It may still have been loading older data, so the reads must follow a wait or be in a
+/// the lost one. It may still have been loading older data, so the reads must follow a wait or be in a
 /// later term. One of them must claim linearizability.
 fn final_reads(updates: &Updates<'_>, run: &Circumstances) -> Vec<Loss> {
-    let (FinalReads { nodes, by_key }, progress) = (
-        FinalReads::of(updates, run),
-        Progress::since(updates, run.faults.healed_ns),
-    );
+    let (FinalReads { nodes, by_key }, progress) = (FinalReads::of(updates, run), Progress::of(updates, run));
     let of_key = |reads: &Vec<(u32, &Op)>| {
         reads.iter().find(|(_, op)| run.claims_linearizability(op))?;
         let best_at = |node: &NodeName| {
@@ -223,8 +220,9 @@ struct Progress(FxHashMap<Replica, Vec<(u64, u64)>>);
 type Replica = (Option<NodeName>, Option<ReadModeId>);
 
 impl Progress {
-    /// Only the writes that were invoked after this time count.
-    fn since(updates: &Updates<'_>, from_ns: u64) -> Self {
+    /// Only the writes after the last fault count, or those after the wait, because a node may fall behind again.
+    fn of(updates: &Updates<'_>, run: &Circumstances) -> Self {
+        let from_ns = run.reading_again_ns.unwrap_or(run.faults.healed_ns);
         let mut all = FxHashMap::<Replica, Vec<(u64, u64)>>::default();
         for (_, read) in updates.ops().filter(|(_, op)| op.action == Action::Read) {
             let invoked_ns = updates.source(read).map(|write| updates.op(write).invoked_ns);

@@ -71,7 +71,7 @@ pub fn staleness(history: &History) -> Staleness {
     for (_, positions) in by_key(history) {
         let key = KeyReads::new(&write_index, &positions);
         let has_versions = positions.iter().any(|p| write_index.op(*p).version.is_some());
-        if has_versions && !key.has_undone_versions() {
+        if has_versions && !key.has_reused_versions() {
             let before = found.reads.len();
             versions::measure(&key, &mut found);
             let of_key = &mut found.reads[before..];
@@ -139,7 +139,7 @@ impl<'a> KeyReads<'a> {
 
     /// Whether a write got no greater version than the greatest before its invocation, and that is from an earlier term. The log
     /// was then truncated, and a greater version need not be newer.
-    fn has_undone_versions(&self) -> bool {
+    fn has_reused_versions(&self) -> bool {
         let ops = self
             .positions
             .iter()

@@ -315,13 +315,13 @@ impl Literal<'_> {
             key.iter()
                 .filter(|op| op.outcome == Outcome::Ok && op.term.and(op.version).is_some())
         };
-        let is_undone = ok().filter(|op| op.action != Action::Read).any(|write| {
+        let is_rolled_back = ok().filter(|op| op.action != Action::Read).any(|write| {
             let earlier = ok().filter(|op| op.end_ns() < write.invoked_ns);
             let greatest = earlier.max_by_key(|op| (op.version, std::cmp::Reverse(op.term)));
             greatest.is_some_and(|op| op.version >= write.version && op.term < write.term)
         });
         let mut uncounted = 0;
-        let ends: Vec<u64> = if key.iter().any(|op| op.version.is_some()) && !is_undone {
+        let ends: Vec<u64> = if key.iter().any(|op| op.version.is_some()) && !is_rolled_back {
             let version = self.version(read)?;
             let mut newer: Vec<u64> = key
                 .iter()

@@ -160,8 +160,8 @@ fn an_unterminated_last_line_counts_if_it_is_complete() {
         ("3", "1\t:ok\t:read\tni", false),
         ("3", "1\t:ok\t:read\t", false),
         ("3", "1\t:ok\t:re", false),
-        // Perhaps an error follows.
-        ("3", "1\t:fail\t:read\tnil", false),
+        ("3", "1\t:fail\t:read\tnil", true),
+        ("3", "INFO jepsen.core - Run complete", true),
     ] {
         let text = log(written, last);
         let cut_off = Warning::CutOff {

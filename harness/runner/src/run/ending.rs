@@ -278,6 +278,7 @@ impl Stage {
         self.journal.record(Event::ReadingAgain {
             time_ns: clock.now_ns(),
         });
+        barrier::pass(clients, Instant::now() + self.final_reads_limit()).await?;
         self.read_keys(clients, load).await
     }
 

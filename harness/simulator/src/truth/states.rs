@@ -172,7 +172,7 @@ impl States {
     fn final_writes(&self, node: usize) -> HashSet<i64> {
         let state = self.last(node);
         if !self.is_by_version {
-            // A write is undone if an older one was applied after it.
+            // A write is rolled back if an older one was applied after it.
             let mut last = HashMap::new();
             let kept = self.path(state).filter(|it| {
                 let (version, value) = *last.entry(it.key).or_insert((it.version, it.value));
@@ -294,13 +294,13 @@ impl States {
             Some(own) if self.is_by_version || states.is_empty() => {
                 write.version > own.version || write.at_ns > own.at_ns
             }
-            // A write that was undone before this one is no longer expected.
+            // A write that was rolled back before this one is no longer expected.
             Some(own) => {
-                let is_undone = self.is_in_final_log(write.value) == Some(false)
+                let is_rolled_back = self.is_in_final_log(write.value) == Some(false)
                     && self.is_in_final_log(own.value) == Some(true);
                 let is_later = write.version > own.version && self.is_in_final_log(write.value) == Some(true);
                 is_later
-                    || !(is_undone && write.at_ns < own.at_ns)
+                    || !(is_rolled_back && write.at_ns < own.at_ns)
                         && states.iter().any(|state| !state.contains(&write.value))
             }
         };
@@ -340,12 +340,13 @@ impl States {
         held.any(|value| found(op).is_none_or(|found| value == found))
     }
 
-    /// Whether an operation found or wrote a value that was undone, or came from a state that lacked an earlier write. A write
-    /// that was never acknowledged and then undone does not count, so the node that exposed it is wrong.
+    /// Whether an operation found or wrote a value that was rolled back, or came from a state that lacked an earlier write. A write
+    /// that was never acknowledged and then rolled back does not count, so the node that exposed it is wrong.
     pub(super) fn is_wrong(&self, op: &Op) -> bool {
-        let is_undone = |value: i64| self.is_in_final_log(value) != Some(true);
+        let is_rolled_back = |value: i64| self.is_in_final_log(value) != Some(true);
         let is_expected = |write: &Write| {
-            write.at_ns <= op.end_ns() && (!is_undone(write.value) || write.acknowledged_ns < op.end_ns())
+            write.at_ns <= op.end_ns()
+                && (!is_rolled_back(write.value) || write.acknowledged_ns < op.end_ns())
         };
         let lacks = |held| {
             self.lacked(op.key.0, held)
@@ -353,6 +354,10 @@ impl States {
                 .any(|it| Some(it.value) != acknowledged(op) && is_expected(it))
         };
         let value = found(op).unwrap_or(acknowledged(op));
-        [acknowledged(op), value].into_iter().flatten().any(is_undone) || lacks(value)
+        [acknowledged(op), value]
+            .into_iter()
+            .flatten()
+            .any(is_rolled_back)
+            || lacks(value)
     }
 }

@@ -45,7 +45,11 @@ fn phrases(line: &str, is_used: bool) -> Vec<&str> {
     let is_prose = |word: &str| {
         let is_word = word.trim_end_matches('.').chars().all(char::is_alphabetic);
         is_word
-            && (is_comment || !is_used && line.split_whitespace().any(|it| it.trim_end_matches(',') == word))
+            && (is_comment
+                || !is_used
+                    && line
+                        .split_whitespace()
+                        .any(|it| it.trim_matches([',', '"', '\'']) == word))
     };
     words.retain(|word| !is_prose(word));
     // A value may contain delimiters.

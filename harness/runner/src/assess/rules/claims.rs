@@ -110,6 +110,10 @@ fn finding(run: &Recording, claim: &Claim) -> Finding {
     {
         finding.missed_writes = Some(MissedWrites::Survived);
         finding.evidence.push(witness);
+    } else if misses_writes && !has_wrong_updates(run) {
+        finding
+            .evidence
+            .push("the run does not show whether the missed write was lost or survived".to_owned());
     }
     finding
 }

@@ -338,10 +338,13 @@ where
                 self.invariants
                     .iter_mut()
                     .try_for_each(|it| it.restored(id, version, &snapshot))?;
+                // A core that accepts an invalid snapshot has failed.
+                self.in_core = true;
                 process
                     .machine
                     .restore(&snapshot)
                     .expect("a snapshot of this service");
+                self.in_core = false;
                 self.audit
                     .record(self.now_us, id, || MachineStep::Restored(snapshot));
             }
