@@ -46,7 +46,8 @@ pub fn is_dependent(op: &Op) -> bool {
 pub fn of_registers(history: &History, options: &CheckOptions) -> Vec<Missing> {
     let kinds = history.ops.iter().map(|op| {
         let kind = OpKind::from(op.action);
-        let has_compared = op.observed.is_some() || op.error == Some(PRECONDITION_FAILED);
+        let has_compared = op.outcome == OpOutcome::Fail
+            && (op.observed.is_some() || op.error.is_none_or(|it| it == PRECONDITION_FAILED));
         (
             kind,
             op.outcome == OpOutcome::Ok || kind == OpKind::Cas && has_compared,

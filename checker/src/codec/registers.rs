@@ -7,6 +7,8 @@ use crate::history::{Action, History, Key, Op, OpIndex, Outcome, ProcessId, Valu
 
 /// The error code "precondition failed", of a cas that found another value.
 const PRECONDITION_FAILED: u16 = 22;
+/// The error code of a request that had no effect for another reason.
+const ABORT: u16 = 14;
 
 /// The first placeholder. It has more digits than any count, and exceeds any version that is a timestamp.
 const PLACEHOLDER_MIN: i64 = 9_100_000_000_000_000_000;
@@ -105,6 +107,7 @@ pub(super) fn op(call: &Call, is_failed_compare: bool, number: Numbering<'_>) ->
         (Action::Read, Outcome::Ok, Some(value)) => Some(Some(int(value)?)),
         _ => None,
     };
+    let is_aborted_cas = &*call.f == "cas" && call.outcome == Outcome::Fail && call.error.is_some();
     let key = match &call.key {
         None => 0,
         Some(key) => u64::try_from(number(key)?).ok()?,
@@ -122,6 +125,8 @@ pub(super) fn op(call: &Call, is_failed_compare: bool, number: Numbering<'_>) ->
         node: None,
         served_by: None,
         term: None,
-        error: is_failed_compare.then_some(PRECONDITION_FAILED),
+        error: is_failed_compare
+            .then_some(PRECONDITION_FAILED)
+            .or(is_aborted_cas.then_some(ABORT)),
     })
 }

@@ -207,7 +207,7 @@ impl<M> SimClients<M> {
 
     /// Gives clients of registers the load and the final reads of a real run.
     #[cfg(test)]
-    pub(super) fn as_in_a_run(self, client_config: &ClientConfig, seed: u64) -> Self {
+    pub(super) fn with_run_load(self, client_config: &ClientConfig, seed: u64) -> Self {
         let places = Vec::from_iter(self.pool.members.iter().map(|it| it.place));
         Self {
             generator: Box::new(super::truth::RunLoad::new(client_config, places, seed)),

@@ -109,7 +109,7 @@ fn run_seed<P: Simulated + Hosted, S: Replicated>(
     let mut clients = SimClients::new(client_config, modes, seed, Times::of(config.safety_us, config));
     #[cfg(test)]
     if config.audit {
-        clients = clients.as_in_a_run(client_config, seed);
+        clients = clients.with_run_load(client_config, seed);
     }
     let outcome = simulate::<P, _, _>(
         seed,

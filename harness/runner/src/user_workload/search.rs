@@ -311,7 +311,7 @@ impl<'a> Search<'a> {
         self.request_step(state, op)
             .and_then(|successors| self.check_read(state, op, &successors).map(|()| successors))
             .map_err(|why| {
-                *stop = Some(why).filter(|why| !(self.is_lenient && matches!(why, Stop::Error(_))))
+                *stop = Some(why).filter(|why| !(self.is_lenient && matches!(why, Stop::Error(_))));
             })
             .ok()
     }

@@ -41,6 +41,7 @@ impl Totals {
         }
     }
 
+    #[expect(clippy::print_stdout, reason = "the totals are a measurement")]
     fn print(&self) {
         println!("{} violations", self.answers.values().sum::<u64>());
         for ((truth, answer), count) in &self.answers {

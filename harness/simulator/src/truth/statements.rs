@@ -141,7 +141,7 @@ impl<'a> Comparison<'a> {
             .flat_map(|it| it.evidence.iter().chain([&it.summary]))
         {
             let mut add = |statement, is_true: Option<bool>| {
-                all.extend(is_true.map(|it| (statement, it, text.clone())))
+                all.extend(is_true.map(|it| (statement, it, text.clone())));
             };
             let is_gone = |words| {
                 number_before(text, words).map(|value| self.states.is_in_final_log(value) != Some(true))

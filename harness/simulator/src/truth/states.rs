@@ -80,7 +80,7 @@ impl States {
             is_by_version: false,
         };
         let mut snapshots = HashMap::new();
-        for (at_us, node, step) in outcome.audit.steps.iter() {
+        for (at_us, node, step) in &outcome.audit.steps {
             let (at_ns, node) = (at_us * 1000, usize::from(node.0) - 1);
             let parent = states.last(node);
             let state = match step {

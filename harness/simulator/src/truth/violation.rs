@@ -123,7 +123,7 @@ fn faults(outcome: &Outcome) -> Vec<FaultRecord> {
         ..FaultRecord::default()
     };
     let mut faults = vec![fault("partition", Vec::new(), 0)];
-    for (at_us, node, step) in outcome.audit.steps.iter() {
+    for (at_us, node, step) in &outcome.audit.steps {
         let nodes = || vec![node.to_string()];
         match step {
             MachineStep::Stopped => faults.push(fault("power", nodes(), *at_us)),

@@ -143,7 +143,7 @@ fn copy_recording(original: &RunDirectory, run: &RunDirectory, omission: &Omissi
         event
             .get_mut("error")
             .into_iter()
-            .for_each(|it| omission.document(it, true))
+            .for_each(|it| omission.document(it, true));
     };
     let edit = |line: &str| json_line(line, omission, errors);
     match compressed(&original.history()) {
@@ -160,7 +160,7 @@ fn copy_recording(original: &RunDirectory, run: &RunDirectory, omission: &Omissi
 fn copy(from: &Path, to: &Path, omission: &Omission) -> io::Result<()> {
     fs::create_dir_all(to.parent().unwrap_or(to))?;
     let (input, edit) = (BufReader::new(File::open(from)?), |value: &mut Value| {
-        omission.document(value, false)
+        omission.document(value, false);
     });
     match from.extension().and_then(|it| it.to_str()) {
         Some("jsonl") => copy_lines(input, to, |line| json_line(line, omission, edit)),
