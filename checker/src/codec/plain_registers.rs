@@ -7,6 +7,7 @@ use std::io::Read;
 use rustc_hash::FxHashMap;
 
 use super::plain::{Names, Notation, Plain};
+use super::registers::ABORT;
 use super::transactions::{Clock, for_each_part};
 use crate::call::Datum;
 use crate::history::{Action, History, Key, Op, Outcome, ProcessId, Value};
@@ -23,6 +24,7 @@ enum Function {
 
 struct Event {
     time_ns: Option<u64>,
+    has_error: bool,
     /// `None` for the nemesis.
     client: Option<(u64, Option<Outcome>, Function, Values)>,
 }
@@ -55,6 +57,7 @@ fn read(input: &mut dyn Read) -> Option<(History, bool)> {
             let (at, called, mut expected) = open.remove(&process)?;
             let op = &mut history.ops[at];
             (op.outcome, op.completed_ns) = (outcome, Some(now));
+            op.error = (event.has_error && (f, outcome) == (Function::Cas, Outcome::Fail)).then_some(ABORT);
             if (f, outcome) == (Function::Read, Outcome::Ok) {
                 expected.1[0] = values.1[0];
                 op.observed = Some(values.1[0].map(Value));
@@ -125,6 +128,7 @@ fn events(text: &[u8]) -> Option<Vec<Event>> {
                 .filter(|name| *name == "nemesis")?;
             events.push(Event {
                 time_ns: event.time_ns,
+                has_error: false,
                 client: None,
             });
         }
@@ -243,6 +247,7 @@ impl Bytes<'_> {
         };
         Some(Event {
             time_ns,
+            has_error,
             client: Some((process?, outcome?, f?, values)),
         })
     }

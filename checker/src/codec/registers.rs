@@ -8,7 +8,7 @@ use crate::history::{Action, History, Key, Op, OpIndex, Outcome, ProcessId, Valu
 /// The error code "precondition failed", of a cas that found another value.
 const PRECONDITION_FAILED: u16 = 22;
 /// The error code of a request that had no effect for another reason.
-const ABORT: u16 = 14;
+pub(super) const ABORT: u16 = 14;
 
 /// The first placeholder. It has more digits than any count, and exceeds any version that is a timestamp.
 const PLACEHOLDER_MIN: i64 = 9_100_000_000_000_000_000;
