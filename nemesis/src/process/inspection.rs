@@ -1,7 +1,7 @@
 //! What the kernel reports about processes that are not children of this one.
 
 use std::collections::BTreeSet;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
 
@@ -29,7 +29,12 @@ pub(super) fn keeps_exit_statuses() -> bool {
 pub(super) fn listening_sockets(pid: u32) -> BTreeSet<String> {
     const LISTEN: &str = "0A";
     let mut sockets = BTreeSet::new();
-    for table in ["tcp", "tcp6"] {
+    for (table, counts) in [("tcp", "sockstat"), ("tcp6", "sockstat6")] {
+        // To show that a table is empty, the kernel visits every bucket that the host has.
+        let counts = fs::read_to_string(format!("/proc/{pid}/net/{counts}")).unwrap_or_default();
+        if counts.contains(&format!("{}: inuse 0", table.to_uppercase())) {
+            continue;
+        }
         let Ok(file) = File::open(format!("/proc/{pid}/net/{table}")) else {
             continue;
         };
